@@ -86,6 +86,7 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     checkpoint_bytes: Annotated[int, Meta(ge=1024)] = CHECKPOINT_BYTES
     early_proposals: bool = False
     multi_party: bool = False
+    once_bytes_per_client_max: Annotated[int, Meta(ge=1024, le=2**40)] = 1 << 30
 
     @property
     def window(self) -> int:
@@ -131,6 +132,7 @@ SETTING_COMMENTS: Final = {
     "checkpoint_bytes": "take a checkpoint early after this many bytes of requests, which bounds their memory",
     "early_proposals": "the primary proposes before its own sync, so a write waits for two syncs in a row, not three",
     "multi_party": "no organisation can delete shared objects, erase data or change another's clients on its own",
+    "once_bytes_per_client_max": "maximum size of the outcomes stored for one client's idempotency keys",
 }
 """The description of each setting, for `cluster.toml` and the manual."""
 
@@ -169,6 +171,7 @@ SETTING_CLASSES: Final[dict[str, SettingClass]] = {
     "checkpoint_bytes": "local",
     "early_proposals": "fixed",
     "multi_party": "fixed",
+    "once_bytes_per_client_max": "fixed",
 }
 """How each setting can be changed by editing `cluster.toml`.
 
@@ -178,7 +181,11 @@ votes or their execution, so a replica accepts a new value only if it has no aff
 """
 
 
-NEWER_SWITCHES: Final = {"early_proposals": features.EARLY_PROPOSALS, "multi_party": features.ORGANISATIONS}
+NEWER_SWITCHES: Final = {
+    "early_proposals": features.EARLY_PROPOSALS,
+    "multi_party": features.ORGANISATIONS,
+    "once_bytes_per_client_max": features.IDEMPOTENCY_KEYS,
+}
 """Settings that older releases do not know, with the state format that each needs."""
 
 
@@ -190,8 +197,9 @@ def stated_settings(settings: Settings) -> dict[str, object]:
 
 
 def shared_settings(settings: Settings) -> dict[str, bool | int | str]:
-    """Return the settings as stored in a `Membership`. `NEWER_SWITCHES` are left out while they are off."""
-    return {name: value for name, value in structs.asdict(settings).items() if name not in NEWER_SWITCHES or value}
+    """Return the settings as stored in a `Membership`. `NEWER_SWITCHES` are left out at their bare defaults."""
+    values, bare = structs.asdict(settings), structs.asdict(Settings())
+    return {name: value for name, value in values.items() if name not in NEWER_SWITCHES or value != bare[name]}
 
 
 def new_settings(**changes: Any) -> Settings:

@@ -160,11 +160,19 @@ class KeyReused(RequestRefused):
 
 
 class TooManyKeys(RequestRefused):
-    """The stored outcomes of `quorate.once` have reached the limit for this client or its organisation.
+    """The stored outcomes of `quorate.once` have reached the limit for this client, `once_bytes_per_client_max`.
 
     Executed: No.
 
-    Safe to retry: Yes, but it fails again until older keys expire."""
+    Safe to retry: Yes, but it fails again until older keys expire or the setting is raised."""
+
+
+class IndexNotReady(RequestRefused):
+    """The call needs the order of a large `SortedMap` that was a `Map`, and the replicas are still building its index.
+
+    Executed: No.
+
+    Safe to retry: Yes, also with the same idempotency key."""
 
 
 class AwaitsApproval(RequestFailed):

@@ -52,6 +52,7 @@ from quorate.objects.opened import (
 from quorate.objects.tracebacks import LocalAnswer
 from quorate.objects.values.forms import FORMS
 from quorate.services.double_execution import Step, find_differences
+from quorate.services.loading import with_settings
 from quorate.services.objects import ObjectsService, service_of
 
 __all__ = ["LocalCluster", "TimerFailed"]
@@ -146,7 +147,7 @@ class _Replica:
         self.service: Final = _Service()
         self.grants: Final[dict[bytes, Grant]] = {}
         self.service.authority = Authority(settings.multi_party, self.grants.get)
-        self.service.reply_bytes_max = settings.reply_bytes_max
+        with_settings(settings, self.service)
         self.service.on_timer_failure = lambda title, error: self._failures.append((title, error))
         self.time = time
         self.state_format = STATE_FORMAT

@@ -6,12 +6,16 @@ from random import Random
 import pytest
 
 import quorate
+from quorate import native
+from quorate.config import Settings
 from quorate.core.ports import Context
+from quorate.messages.access import Grant
 from quorate.objects import outcomes
 from quorate.objects.idempotency import KEYED, with_key
 from quorate.objects.json_calls import encode_call
 from quorate.objects.naming import targets_of
 from quorate.proofs.readable import describe_exchange
+from quorate.services.loading import with_settings
 from quorate.services.objects import ObjectsService
 
 ADD = encode_call("quorate.Counter", "n", "add", {})
@@ -68,15 +72,17 @@ def test_keys_are_private_to_a_client_or_its_organisation(quorate_cluster):
     assert [add(quorate_cluster.client(name, owner=owner), "k") for name, owner in clients] == [1, 2, 1, 3, 3, 4]
 
 
-def test_the_bound_refuses_new_keys_and_forgets_none(quorate_cluster, monkeypatch):
-    monkeypatch.setattr(outcomes, "SCOPE_BYTES_MAX", outcomes.OVERHEAD_BYTES)
-    add(quorate_cluster, "a")
-    quorate_cluster.advance(86_399)
-    with pytest.raises(quorate.TooManyKeys):
-        add(quorate_cluster, "b")
-    assert (add(quorate_cluster, "a"), add(quorate_cluster.client("other"), "b")) == (1, 2)
+def test_the_bound_refuses_only_new_keys_of_one_client_and_forgets_none(quorate_cluster):
+    with_settings(Settings(once_bytes_per_client_max=2 * outcomes.OVERHEAD_BYTES), quorate_cluster.clock.service)
+    busy, other = (quorate_cluster.client(name, owner="north") for name in ("busy", "other"))
+    assert (add(busy, "a"), add(busy, "b")) == (1, 2)
+    for seconds in (0, 86_399):
+        quorate_cluster.advance(seconds)
+        with pytest.raises(quorate.TooManyKeys, match="once_bytes_per_client_max = 200"):
+            add(busy, "c")
+    assert (add(busy, "a"), add(other, "b"), add(other, "d")) == (1, 2, 3)
     quorate_cluster.advance(100)
-    assert add(quorate_cluster, "b") == 3
+    assert add(busy, "c") == 4
 
 
 def test_outcomes_expire_on_time_and_leave_no_rows(quorate_cluster):
@@ -135,11 +141,31 @@ def test_a_keyed_operation_is_a_write_and_is_shown_with_its_key(replica_of):
     assert b"KeyReused" in replica.ask(keyed, False)
 
 
+@pytest.mark.skipif(not native.is_used, reason="needs the native extension")
+def test_a_new_key_takes_the_native_path(replica_of, monkeypatch):
+    add(replica := replica_of(Wallet), "a")
+    monkeypatch.delattr(outcomes, "Attempt")
+    assert add(replica, "b") == 2
+
+
 def test_both_paths_give_the_same_answers_rows_and_charges(replica_of):
     def run(execute):
         service, random = replica_of(Wallet).service, Random(1)
-        contexts = (Context(b"c" * 32, number, b"", number) for number in range(1, 300))
-        answers = [execute(service, service.sample_operation(random), context) for context in contexts]
+        service.once_bytes_per_client_max, answers, owners = 4000, [], {}
+        service.authority.find = lambda client: Grant(client, "app", owner=owners.get(client, ""))
+        for number in range(1, 200):
+            client, prefixes = random.choice(b"abc").to_bytes() * 32, random.choice([(), (b"Wallet/",)])
+            context = Context(client, number * 20_000, b"", number, prefixes=prefixes)
+            owners[client] = "north" if number > 60 and client != b"c" * 32 else ""
+            service.disk_headroom[0] = random.choice((50, 150, 1 << 30, 1 << 30))
+            if number == 100:
+                service.time_set_back(5000)
+            service.tick(context)
+            for _ in range(4):
+                call = encode_call("Wallet", "a", "add", {"amount": random.choice((1, -1000))})
+                keyed = with_key(call, f"é{random.randrange(150)}", random.choice((1, 1, 1, 600)))
+                answers.append(execute(service, keyed, context))
+        assert all(word in b"".join(answers) for word in (b"overdrawn", b"KeyReused", b"TooManyKeys", b"room"))
         assert service.next_deadline()
         return answers, service.checkpoint(1), service.request_budget, service.stored_checksums
 

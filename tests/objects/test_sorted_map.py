@@ -11,7 +11,8 @@ from sortedcontainers import SortedDict
 
 import quorate
 from quorate.core.ports import Context
-from quorate.objects.containers import index
+from quorate.objects.containers import index, sorted_map
+from quorate.objects.evolution import indexing
 
 PLAIN = "m: quorate.Map[int, int] = quorate.Map()"
 SORTED = PLAIN.replace("Map", "SortedMap")
@@ -133,6 +134,63 @@ def test_a_field_changes_from_a_map_and_back_and_leaves_no_rows(bank_of, last):
     bank.delete(bank["a"])
     bank.service.tick(Context(b"", bank.time, b"", 1))
     assert len(bank.service.table) < 8
+
+
+@pytest.fixture
+def tick(monkeypatch):
+    """Make a map of more than ten entries a large one."""
+    monkeypatch.setattr(sorted_map, "INDEXED_PER_CALL_MAX", 10)
+    monkeypatch.setattr(indexing, "ENTRIES_PER_TICK", 5)
+    return lambda bank: bank.service.tick(Context(b"", bank.time, b"", 1))
+
+
+def test_a_large_map_is_indexed_by_ticks_while_it_changes(bank_of, tick):
+    bank, random, model = bank_of(PLAIN), Random(1), {n * 37 % 101: n for n in range(100)}
+    bank["a"].do(f"self.m.update({model})")
+    bank.switch(SORTED)
+    with pytest.raises(quorate.IndexNotReady):
+        bank["a"].show("self.m.range()")
+    with quorate.once("k"), pytest.raises(quorate.IndexNotReady):
+        bank["a"].do("self.m.popitem()")
+    bank.restart()
+    ticks = 0
+    while bank.service.next_deadline() == 0:
+        removed, added = [list(model)[-1], *random.sample(list(model)[:-1], 2)], random.sample(range(200), 3)
+        bank["a"].do(f"list(map(self.m.pop, {removed})); self.m.update(dict.fromkeys({added}, 0))")
+        model = {key: model[key] for key in model if key not in removed} | dict.fromkeys(added, 0)
+        tick(bank)
+        ticks += 1
+    assert ticks > 10
+    with quorate.once("k"):
+        bank["a"].do("self.m.popitem()")
+    assert bank["a"].show("self.m.range()") == str(sorted(model.items())[:-1])
+
+
+def test_a_refused_key_stops_the_indexing_until_it_is_removed(bank_of, tick):
+    bank = bank_of(PLAIN.replace("[int", "[str"))
+    bank["a"].do("self.m.update(dict.fromkeys(['x' * 5000, *'abcdefghijkl'], 0))")
+    bank.switch(SORTED.replace("[int", "[str"))
+    assert bank["a"].show("len(self.m)") == "13"
+    while bank.service.next_deadline() == 0:
+        tick(bank)
+    with pytest.raises(ValueError, match="shorten it"):
+        bank["a"].show("self.m.range()")
+    bank["a"].do("del self.m['x' * 5000]")
+    assert bank["a"].show("self.m.range('l')") == "[('l', 0)]"
+
+
+@pytest.mark.parametrize("change", [lambda bank: bank.switch(PLAIN), lambda bank: None])
+def test_an_abandoned_index_leaves_no_rows(bank_of, tick, change):
+    bank = bank_of(PLAIN)
+    bank["a"].do("self.m.update({n: n for n in range(200)})")
+    bank.switch(SORTED)
+    bank["a"].do("self.m[0] = 1")
+    for _ in range(30):
+        tick(bank)
+    change(bank)
+    bank.delete(bank["a"])
+    tick(bank)
+    assert (len(bank.service.table) < 8, bank.service.next_deadline()) == (True, None)
 
 
 @pytest.mark.parametrize("first", [PLAIN, "m: dict[int, int] = {}"])

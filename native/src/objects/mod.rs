@@ -2,6 +2,7 @@
 
 mod entries;
 mod guard;
+mod outcomes;
 mod plan;
 
 use std::collections::HashMap;
@@ -17,6 +18,7 @@ use pyo3::types::{PyBytes, PyDict, PyFrozenSet, PyTuple};
 
 use self::entries::Changes;
 use self::guard::{Baseline, Guard};
+use self::outcomes::{Attempt, Keyed};
 use self::plan::Plan;
 use crate::call_log::checksum_of;
 use crate::headroom::Budget;
@@ -185,7 +187,9 @@ impl DirectCalls {
     /// The answer to an operation. None: nothing has happened, and Python has to execute it.
     fn call_directly<'py>(&self, operation: &Object<'py>, context: &Object<'py>) -> PyResult<Option<Object<'py>>> {
         let (py, last) = (operation.py(), self.replace_request(None));
-        let Some(call) = Call::read(operation.cast::<PyBytes>()?.as_bytes()) else { return Ok(None) };
+        let operation = operation.cast::<PyBytes>()?.as_bytes();
+        let keyed = Keyed::read(operation);
+        let Some(call) = Call::read(keyed.as_ref().map_or(operation, |keyed| keyed.operation)) else { return Ok(None) };
         let plans = Arc::clone(&self.plans.lock().unwrap_or_else(PoisonError::into_inner));
         let plan = plans.get(call.class).and_then(|methods| methods.get(call.method));
         let Some(plan) = plan.filter(|plan| !plan.is_given_up.load(Ordering::Relaxed)) else { return Ok(None) };
@@ -197,6 +201,10 @@ impl DirectCalls {
         let table = self.table.bind(py);
         let address = table.borrow().address_of(&key);
         let Some(before) = bytes_at(&table.borrow(), address, &key).map(<[u8]>::to_vec) else { return Ok(None) };
+        let attempt = keyed.as_ref().map_or(Ok(None), |keyed| Attempt::begin(keyed, request.host.bind(py), table))?;
+        if keyed.is_some() && attempt.is_none() {
+            return Ok(None);
+        }
 
         let outer = self.surround(request.surroundings.bind(py))?;
         let prepared = self.prepare(py, plan, &key, &before, &call);
@@ -215,7 +223,8 @@ impl DirectCalls {
         // The charges are those of `Execution.work`.
         let changes = prepared.entries.as_ref().map(|entries| Changes::of(entries, table, plan.charges_net_changes));
         let changes = changes.transpose()?.unwrap_or_default();
-        let work = plan.row_work * (1 + changes.charged as i64) + plan.byte_work * before.len() as i64;
+        let rows = 1 + changes.charged + usize::from(keyed.is_some());
+        let work = plan.row_work * rows as i64 + plan.byte_work * before.len() as i64;
         let outcome = outcome.inspect_err(|_| self.budget.subtract(py, work))?;
         let Some(outcome) = outcome.filter(|one| one.answer.len() <= request.reply_bytes_max) else { return Ok(None) };
         if let Some(row) = &outcome.row {
@@ -231,6 +240,9 @@ impl DirectCalls {
                 }
                 self.note_stored(py, checksums)?;
             }
+        }
+        if let Some(attempt) = attempt {
+            self.note_stored(py, attempt.record(table, &outcome.answer)?)?;
         }
         let store_work = outcome.row.map_or(0, |row| if row == before { plan.rewrite_work } else { plan.row_work });
         self.budget.subtract(py, work + store_work);

@@ -8,7 +8,7 @@ from typing import Final
 
 from quorate import features
 from quorate.admin.standing import ClusterStatus
-from quorate.config import NEWER_SWITCHES, Member, Settings, settings_in
+from quorate.config import NEWER_SWITCHES, Member, Settings, settings_in, shared_settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.host.own_command import own_name
@@ -103,7 +103,7 @@ def refuse_dead_links(standing: ClusterStatus, step: Membership) -> None:
 def _refuse_newer_setting(standing: ClusterStatus, wanted: Settings) -> None:
     """Raise RequestFailed for a setting that some replicas may not know yet."""
     for name, needed in NEWER_SWITCHES.items():
-        if getattr(wanted, name) and (state_format := standing.report.state_format or 0) < needed:
+        if name in shared_settings(wanted) and (state_format := standing.report.state_format or 0) < needed:
             raise RequestFailed(
                 f"nothing was changed: the state has format {state_format}, and {name} needs {needed}. Install this "
                 f"version at all replicas and clients, and run `{own_name()} upgrade`"

@@ -9,7 +9,7 @@ import msgspec
 import tomli_w
 
 from quorate import features
-from quorate.config import NEWER_SWITCHES, SETTING_COMMENTS, ClusterConfiguration, stated_settings
+from quorate.config import NEWER_SWITCHES, SETTING_COMMENTS, ClusterConfiguration, shared_settings, stated_settings
 
 
 def render_configuration(configuration: ClusterConfiguration) -> str:
@@ -53,8 +53,8 @@ def _settings_in_file(configuration: ClusterConfiguration) -> Mapping[str, objec
     """
     if (state_format := configuration.state_format) < features.ALL_SETTINGS_IN_FILE:
         return stated_settings(configuration.settings)
-    values = msgspec.structs.asdict(configuration.settings)
-    return {name: value for name, value in values.items() if value or state_format >= NEWER_SWITCHES.get(name, 0)}
+    values, used = msgspec.structs.asdict(configuration.settings), shared_settings(configuration.settings)
+    return {name: values[name] for name in values if name in used or state_format >= NEWER_SWITCHES.get(name, 0)}
 
 
 def _render_state_format(configuration: ClusterConfiguration) -> list[str]:

@@ -64,6 +64,8 @@ def of_answer(answer: Raised | RaisedWithFrames, **members: Any) -> Problem:
     error = describe_error(answer)
     is_of_service = not answer.frames and error["type"] in _OF_SERVICE  # a migration's exception has frames
     code = _BY_ORIGIN.get(error["origin"], _OF_SERVICE[error["type"]] if is_of_service else "method-raised")
+    if error["type"] == errors.IndexNotReady.__name__:
+        code = "unavailable"
     return Problem(code, "; ".join([error["message"], *error["notes"]]), exception=error["type"], **members)
 
 

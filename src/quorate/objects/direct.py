@@ -10,7 +10,7 @@ run some has to be a function that both paths share, and that sets the limit (`q
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, Final, NamedTuple, NoReturn
 
 from msgspec import Raw
@@ -28,6 +28,7 @@ from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.json_calls import JsonMethod
 from quorate.objects.lock_queues import Queued
 from quorate.objects.methods import Method
+from quorate.objects.outcomes import Caller
 from quorate.objects.rows import ChangedRows, Rows
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
@@ -81,6 +82,9 @@ class Entries:
         self.containers: Final[dict[str, Container]] = {}
         for name in stored.kind.containers:
             fields[name] = self.containers[name] = stored.container(self.rows, key, name)
+        for name in stored.kind.sorted_maps:
+            if fields[name]._unindexed() is not None:
+                raise _NeedsPython
 
 
 class _NeedsPython(BaseException):
@@ -92,11 +96,18 @@ class DirectHost:
     setting a timer, aborts the call so that Python runs it again.
     """
 
-    def __init__(self, service: Service, has_agreed_values: bool) -> None:
+    def __init__(self, service: Service, context: Context, has_agreed_values: bool) -> None:
         self.has_agreed_values: Final = has_agreed_values
+        self._service, self._context = service, context
         self.token_floor: Final = service.token_floor
         self.owner_of: Final = service.authority.owner_of
         self.was_needed = False
+
+    @cached_property
+    def caller(self) -> Caller | None:
+        """The sender of the request's keyed operations, or None if the state format has no idempotency keys."""
+        has_keys = self._context.state_format >= features.IDEMPOTENCY_KEYS
+        return self._service.caller_of(self._context) if has_keys else None
 
     def leave(self, *_: Any, **__: Any) -> NoReturn:
         """Abort the native fast-path call, so that `objects.execution` runs it again in Python."""
@@ -121,7 +132,7 @@ class Request(NamedTuple):
 
 def begin_request(served: Served, context: Context, service: Service) -> Request:
     """Create the state that the native fast-path calls of one context share."""
-    host, guard = DirectHost(service, served.has_agreed_values), served.class_values
+    host, guard = DirectHost(service, context, served.has_agreed_values), served.class_values
     surroundings = Surroundings(context, host)
     served.begin_call()
     return Request(

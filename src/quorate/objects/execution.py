@@ -21,9 +21,9 @@ from quorate.objects import calls, timers
 from quorate.objects.arguments import read_arguments
 from quorate.objects.calls import JSON_SUFFIX, Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
-from quorate.objects.containers import SortedMap
 from quorate.objects.deliveries import GIVE_BACK, Delivering
 from quorate.objects.descriptors import unreadable
+from quorate.objects.evolution import indexing
 from quorate.objects.evolution.migrations import ONLY_IN_METHODS, write_catalogue
 from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.evolution.upgrade import migrate
@@ -42,6 +42,7 @@ from quorate.objects.json_calls import JsonMethod
 from quorate.objects.lock_queues import QUEUE, WAIT, QueueRow, has_queue, is_disposable
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
+from quorate.objects.outcomes import Caller
 from quorate.objects.permissions import BuiltIn
 from quorate.objects.rows import ChangedRows, Rows, next_number
 from quorate.objects.served import Served
@@ -79,6 +80,12 @@ class Service(Protocol):
 
     def next_seed(self, context: Context) -> bytes:
         """Return a distinct random seed for each operation."""
+
+    def caller_of(self, context: Context) -> Caller:
+        """Describe the sender of a keyed operation."""
+
+    def index_later(self, class_name: str, key: bytes) -> None:
+        """Queue an object for `indexing`, even if the operation fails."""
 
     def token_floor(self) -> int:
         """Return the exclusive lower bound of new fencing tokens."""
@@ -124,18 +131,6 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
 def _with_defaults(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
     """Store an object with defaults for newly added fields, and return its row."""
     rows.put(key, row := stored.load(rows, key, row).stored_alone())
-    return row
-
-
-def _unindexed(stored: StoredClass, rows: Rows, key: bytes) -> list[SortedMap[Any, Any]]:
-    found = (stored.container(rows, key, name) for name in stored.kind.sorted_maps)
-    return [one for one in found if isinstance(one, SortedMap) and one and one._head().index is None]
-
-
-def _with_indexes(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
-    """Index the fields that have changed from `Map` to `SortedMap`."""
-    for container in _unindexed(stored, rows, key):
-        container._index()
     return row
 
 
@@ -345,13 +340,18 @@ class Execution:
         return loaded
 
     def _up_to_date(self, stored: StoredClass, key: bytes, row: bytes) -> Loaded:
+        unindexed = indexing.unindexed(stored, self._rows, key) if stored.kind.sorted_maps else []
+        small = [one for one in unindexed if one._is_small()]
+        if len(small) < len(unindexed) and (stored.name, key) not in indexing.queued(self._rows):
+            _ = self._context.sequence_number  # a query has none, and is ordered instead
+            self._service.index_later(stored.name, key)
         try:
             if stored.missed_by(row):
                 row = self._migrate(migrate, stored, key, row)
             if stored.kind.varying and not shapes_in(row).keys() >= set(stored.kind.varying):
                 row = self._migrate(_with_defaults, stored, key, row)
-            if stored.kind.sorted_maps and _unindexed(stored, self._rows, key):
-                self._migrate(_with_indexes, stored, key, row)
+            if small:
+                self._migrate(indexing.index_small_maps, stored, key, row)
             return stored.load(self._rows, key, row)
         except Exception as error:
             fail_call(error)

@@ -44,6 +44,7 @@ from quorate.objects.classes import VERSION, Kind
 from quorate.objects.code.environment import set_portable
 from quorate.objects.code.versions import Versions
 from quorate.objects.direct import Request, begin_request, is_exempt, plans_of
+from quorate.objects.evolution import indexing
 from quorate.objects.evolution.losses import losses_of_upgrade
 from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
 from quorate.objects.evolution.outdated import is_outdated
@@ -99,13 +100,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self.stored_checksums = array("I", [0])
         """Running checksum of all writes. A replay must reproduce it (DISK-7)."""
         self.reply_bytes_max = Settings().reply_bytes_max
+        self.once_bytes_per_client_max = Settings().once_bytes_per_client_max
         self.authority = Authority()
         self.request_budget = new_budget()
         self.objects_opened = 0
         """How often a method has opened another object."""
         self.on_timer_failure: Callable[[str, Exception], None] = _log_timer_failure
-        self._lacked_room = False
-        """Whether the current keyed operation was refused for its growth."""
+        self._may_succeed_later = False
+        """Whether the current keyed operation has failed for lack of room, or on data of an earlier version."""
         self._native = None
         if native.is_used:
             from quorate_native import DirectCalls
@@ -136,8 +138,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return call_nested(self._execute, operation, context)
 
     def _execute_once(self, keyed: Keyed, context: Context) -> bytes:
-        """Return the stored answer, or execute the operation and store its answer. A lack of room uses up no key."""
-        attempt = outcomes.Attempt(keyed, context, self.authority.owner_of(context.client))
+        """Return the stored answer, or execute the operation and store its answer."""
+        attempt = outcomes.Attempt(keyed, self.caller_of(context))
         self.request_budget[0] -= ROW_WORK
         try:
             if (answer := attempt.first_answer(self.table)) is not None:
@@ -146,12 +148,17 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 raise no_space()
         except (KeyReused, TooManyKeys, OSError) as error:
             return self._raised(error, 0, True, context.state_format)
-        self._lacked_room = False
+        self._may_succeed_later = False
         answer = self.execute(keyed.operation, context)
-        if not self._lacked_room and len(answer) <= self.reply_bytes_max:
+        if not self._may_succeed_later and len(answer) <= self.reply_bytes_max:
             attempt.record(rows := ChangedRows(self.table), answer)
             self._write(rows)
         return answer
+
+    def caller_of(self, context: Context) -> outcomes.Caller:
+        """Describe the sender of a keyed operation."""
+        owner = self.authority.owner_of(context.client)
+        return outcomes.Caller.of(self.table, context, owner, self.once_bytes_per_client_max)
 
     def _execute(self, operation: bytes, context: Context) -> bytes:
         served = self._prepare(context)
@@ -198,7 +205,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         try:
             refuse_growth(served, calls, self.table, rows, self.disk_headroom[0], context)
         except OSError:
-            self._lacked_room = True
+            self._may_succeed_later = True
             raise
 
     def _write(self, rows: ChangedRows) -> None:
@@ -238,6 +245,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         """Encode the result of an operation whose call at *index* raised *error*."""
         self._raise_own_trouble(error)
+        self._may_succeed_later |= is_outdated(error)
         if is_outdated(error) and (surroundings := current_surroundings()) is not None:
             OUTPUT.write_traceback(surroundings, error)
         if has_types:
@@ -252,9 +260,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return encode(Raised(index, type(error).__name__, arguments))
 
     def next_deadline(self) -> int | None:
-        """When the first timer or expiry is due, or 0 if entries or timers await garbage collection."""
-        due = 0 if GARBAGE in self.table or timers.needs_sweep(self.table) else timers.next_due(self.table)
-        expiry = outcomes.next_expiry(self.table)
+        """When the first timer or expiry is due, or 0 if garbage collection or indexing has work."""
+        if GARBAGE in self.table or indexing.QUEUE in self.table or timers.needs_sweep(self.table):
+            return 0
+        due, expiry = timers.next_due(self.table), outcomes.next_expiry(self.table)
         return due if expiry is None or (due is not None and due < expiry) else expiry
 
     def tick(self, context: Context) -> None:
@@ -266,10 +275,28 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         timers.sweep(rows)
         outcomes.expire(rows, context.time, _SWEPT_A_TICK)
         self._write(rows)
+        if indexing.QUEUE in self.table:
+            call_nested(self._index_some, served, context)
         for number, timer in self._take_due(context):
             if self.table.call_log is not None:
                 self.table.call_log.add(TIMER, b"", encode_plain((timer.kind, timer.name, timer.method)))
             call_nested(self._fire, served, number, timer, context._replace(client=timer.client))
+
+    def index_later(self, class_name: str, key: bytes) -> None:
+        """Queue an object for `indexing`, even if the operation fails."""
+        indexing.set_queue(rows := ChangedRows(self.table), [*indexing.queued(rows), (class_name, key)])
+        self._write(rows)
+
+    def _index_some(self, served: Served, context: Context) -> None:
+        rows = ChangedRows(self.table)
+        before = surround(Surroundings(context, Execution(served, self, context, rows)))
+        try:
+            indexing.advance(served.classes, rows)
+        finally:
+            surround(before)
+        if context.is_disk_full or outgrows(self.table, rows, self.disk_headroom[0]):
+            indexing.set_queue(rows := ChangedRows(self.table), [])  # an object's next call queues it again
+        self._write(rows)
 
     def skip_tick(self, context: Context) -> None:
         """GUARD-4: postpone the timers of a skipped tick, as any of them may crash replicas. For a user's method,

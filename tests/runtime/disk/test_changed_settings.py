@@ -39,6 +39,7 @@ OTHER = {
     "checkpoint_bytes": 1024,
     "early_proposals": True,
     "multi_party": True,
+    "once_bytes_per_client_max": 1024,
     "waiting_requests_max": 16,
     "waiting_bytes_per_client_max": 2 << 20,
     "client_requests_per_second": 10,

@@ -14,6 +14,8 @@ import msgspec
 from quorate.objects.rows import Rows, encode
 
 FANOUT: Final = 48
+END: Final = b"\xff"
+"""Greater than every key."""
 
 
 class _Node(msgspec.Struct, array_like=True, gc=False):
@@ -36,11 +38,6 @@ class Index:
     def __init__(self, rows: Rows, prefix: bytes, allocated: int = 1) -> None:
         self._rows, self.prefix, self.allocated = rows, prefix, allocated
 
-    def build(self, items: dict[bytes, int]) -> None:
-        """Fill a new tree."""
-        keys = sorted(items)
-        self._put_root(_Node(True, keys, [items[key] for key in keys]))
-
     def insert(self, key: bytes, value: int) -> None:
         """Add a key that is absent."""
         for number, node, position in self._path_up(key):
@@ -50,17 +47,16 @@ class Index:
             if len(node.keys) <= FANOUT:
                 self._put(number, node)
                 return
-            if number == 0:
-                self._put_root(node)
-                return
             half = FANOUT // 2
-            key, value = node.keys[half], self._new_node(node, slice(half, None))
+            key, value = node.keys[half], self._new_node(_Node(node.is_leaf, node.keys[half:], node.values[half:]))
             del node.keys[half:], node.values[half:]
-            self._put(number, node)
+            self._put(number, node if number else _Node(False, [b"", key], [self._new_node(node), value]))
 
-    def remove(self, key: bytes) -> None:
-        """Remove a key that is present. With the last key, the tree ceases to exist."""
+    def discard(self, key: bytes) -> None:
+        """Remove a key if it is present. An empty tree has no rows."""
         for number, node, position in self._path_up(key):
+            if node.is_leaf and node.keys[position : position + 1] != [key]:
+                return
             del node.keys[position], node.values[position]
             self._put(number, node)
             if node.keys:
@@ -84,21 +80,14 @@ class Index:
             number = node.values[position]
         return [(number, node, bisect_left(node.keys, key)), *reversed(path)]
 
-    def _put_root(self, node: _Node) -> None:
-        """Store a root of any size, adding levels until it fits."""
-        size = FANOUT * 3 // 4
-        while len(node.keys) > FANOUT:
-            children = [self._new_node(node, slice(start, start + size)) for start in range(0, len(node.keys), size)]
-            node = _Node(False, node.keys[::size], children)
-        self._put(0, node)
-
-    def _new_node(self, source: _Node, span: slice) -> int:
-        self._put(self.allocated, _Node(source.is_leaf, source.keys[span], source.values[span]))
+    def _new_node(self, node: _Node) -> int:
+        self._put(self.allocated, node)
         self.allocated += 1
         return self.allocated - 1
 
     def _get(self, number: int) -> _Node:
-        return _read_node(self._rows.get(self.prefix + encode(number)))
+        row = self._rows.get(self.prefix + encode(number))
+        return _Node(True, [], []) if row is None else _read_node(row)
 
     def _put(self, number: int, node: _Node) -> None:
         self._rows.put(self.prefix + encode(number), encode(node) if node.keys else None)

@@ -50,16 +50,17 @@ class _Head(msgspec.Struct, array_like=True):
     """Key prefix of the entries. None means the head's own key, as in state format 2."""
     classes: dict[str, int] = {}
     """Checksums of the class definitions that the encoded keys depend on (`keys.marks_of`)."""
-    index: tuple[bytes, int] | None = None
-    """The key prefix and the allocated nodes of a `SortedMap`'s index. The row omits None."""
+    index: tuple[bytes, int, bytes | None] | None = None
+    """A `SortedMap`'s index: its key prefix, its allocated nodes, and the newest place it lacks. The row omits None."""
 
 
 _read_head: Final = msgspec.msgpack.Decoder(_Head).decode
 
 
 def has_index(rows: Rows, head_key: bytes) -> bool:
-    """Whether the stored entries are those of a `SortedMap`, whatever the field's annotation is now."""
-    return (row := rows.get(head_key)) is not None and _read_head(row).index is not None
+    """Whether the stored entries have a complete index, whatever the field's annotation is now."""
+    index = None if (row := rows.get(head_key)) is None else _read_head(row).index
+    return index is not None and index[2] is None
 
 
 class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):

@@ -1,6 +1,7 @@
 """`quorate.SortedMap`: the rows of a `Map`, and an index. So a field can change between the two, and no entry moves.
 
 An index key is an entry's sort key followed by its place. Its value is the offset of the place.
+The entries that a `Map` has left are indexed from the newest to the oldest (`objects.evolution.indexing`).
 """
 
 from __future__ import annotations
@@ -8,14 +9,17 @@ from __future__ import annotations
 import operator
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import islice
 from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
 from quorate import features
-from quorate.objects.containers.index import FANOUT, Index
+from quorate.errors import IndexNotReady
+from quorate.objects.containers.index import END, FANOUT, Index
 from quorate.objects.containers.map import Map
+from quorate.objects.evolution.outdated import OUTDATED, fail_call
 from quorate.objects.rows import Entry, new_prefix
 from quorate.objects.surroundings import has_feature
 from quorate.objects.values.forms import FORMS, add_form, paired
@@ -25,8 +29,8 @@ _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
 
 _KEY_BYTES_MAX: Final = 4096
-_END: Final = b"\xff"
-"""Greater than every index key."""
+INDEXED_PER_CALL_MAX: Final = 10_000
+"""Maximum size of a former `Map` that a call indexes by itself."""
 _TAG: Final = 30
 
 
@@ -50,7 +54,7 @@ class SortedMap(Map[_Key, _Value]):
         if limit is not None and limit < 0:
             raise ValueError("the limit of a range cannot be negative: pass None for all entries")
         low = b"" if start is None else self._bound(start)[0]
-        high = _END if stop is None else self._bound(stop)[0]
+        high = END if stop is None else self._bound(stop)[0]
         if after is not None:
             low, high = _remainder(low, high, self._bound(after)[1], reverse)
         return [self._item(key[offset:]) for key, offset in self._scan(low, high, reverse, limit)]
@@ -68,7 +72,7 @@ class SortedMap(Map[_Key, _Value]):
         silently put a `date` before every `datetime`."""
         whole, length = self._index_item(self._find(bound)[0], bound)
         position = whole[:length]
-        for key, offset in self._scan(b"", position, True, 1) + self._scan(position, _END, False, 1):
+        for key, offset in self._scan(b"", position, True, 1) + self._scan(position, END, False, 1):
             try:
                 operator.lt(bound, self._key(key[offset:], self._known(key[offset:])))
             except TypeError:
@@ -82,10 +86,10 @@ class SortedMap(Map[_Key, _Value]):
 
     def _scan(self, low: bytes, high: bytes, reverse: bool, limit: int | None) -> list[tuple[bytes, int]]:
         count = len(self) if limit is None else min(limit, len(self))
-        return list(islice(self._index().scan(low, high, reverse), count)) if count else []
+        return list(islice(self._complete_index().scan(low, high, reverse), count)) if count else []
 
     def _walk(self, *, is_backwards: bool = False) -> Iterator[tuple[bytes, Entry]]:
-        low, high, count = b"", _END, len(self)
+        low, high, count = b"", END, len(self)
         while batch := self._scan(low, high, is_backwards, FANOUT):
             last = self._head().last
             for key, offset in batch:
@@ -97,23 +101,25 @@ class SortedMap(Map[_Key, _Value]):
     def _page(self, cursor: str | None, count: int) -> tuple[list[tuple[Any, Any]], str | None]:
         if cursor is not None and not re.fullmatch("([0-9a-f]{2})+", cursor):
             raise LookupError("no entry is at this cursor: start again without it")
-        found = self._scan(bytes.fromhex(cursor or ""), _END, False, count + 1)
+        found = self._scan(bytes.fromhex(cursor or ""), END, False, count + 1)
         following = found.pop()[0].hex() if len(found) > count else None
         return [self._item(key[offset:]) for key, offset in found], following
 
     def _add(self, place: bytes, key: Any) -> Entry:
         item = self._index_item(place, key)
-        index = self._index() if self else None
+        unindexed = self._unindexed()
         entry = super()._add(place, key)
-        if index is None:
-            self._index()
-        else:
-            index.insert(*item)
-            self._note_index(index)
+        index = self._index()
+        index.insert(*item)
+        self._note_index(index, unindexed)
         return entry
 
     def _remove(self, place: bytes, entry: Entry) -> None:
-        self._index().remove(sort_key(self._key(place, entry)) + place)
+        index, unindexed = self._index(), self._unindexed()
+        key = self._key(place, entry)
+        with suppress(TypeError):  # a `Map` may have left a key without order, which is in no index
+            index.discard(sort_key(key) + place)
+        self._note_index(index, entry.before if unindexed == place else unindexed)
         super()._remove(place, entry)
 
     def _index_item(self, place: bytes, key: Any) -> tuple[bytes, int]:
@@ -123,17 +129,43 @@ class SortedMap(Map[_Key, _Value]):
         return position + place, len(position)
 
     def _index(self) -> Index:
-        """Return the index of a map that has entries. If a `Map` has stored them, build it first."""
-        if (stored := self._head().index) is not None:
-            return Index(self._rows, *stored)
-        items = dict(self._index_item(place, self._key(place, entry)) for place, entry in super()._walk())
-        index = Index(self._rows, new_prefix(self._rows))
-        index.build(items)
-        self._note_index(index)
-        return index
+        """Return the index, which may be new or incomplete. After a change, pass it to `_note_index`."""
+        stored = self._head().index
+        return Index(self._rows, new_prefix(self._rows)) if stored is None else Index(self._rows, *stored[:2])
 
-    def _note_index(self, index: Index) -> None:
-        head, stored = self._head(), (index.prefix, index.allocated)
+    def _unindexed(self) -> bytes | None:
+        """The place of the newest entry that the index lacks. It lacks all older ones too."""
+        head = self._head()
+        return head.last if head.index is None else head.index[2]
+
+    def _is_small(self) -> bool:
+        return len(self) <= INDEXED_PER_CALL_MAX
+
+    def _complete_index(self) -> Index:
+        if (place := self._unindexed()) is None:
+            return self._index()
+        if not self._is_small():
+            self._index_item(place, self._key(place, self._known(place)))  # raises if this key has stopped the ticks
+            error = IndexNotReady(f"the {len(self):,} entries of {self._contents.title} are being indexed: retry later")
+            vars(error)[OUTDATED] = True  # without the note that asks for a corrected class
+            fail_call(error)
+            raise error
+        self._extend_index(len(self))
+        return self._index()
+
+    def _extend_index(self, most: int) -> None:
+        """Index up to *most* entries. If a key is refused, those before it stay indexed."""
+        index, place = self._index(), self._unindexed()
+        try:
+            while most and place is not None:
+                entry = self._known(place)
+                index.insert(*self._index_item(place, self._key(place, entry)))
+                place, most = entry.before, most - 1
+        finally:
+            self._note_index(index, place)
+
+    def _note_index(self, index: Index, unindexed: bytes | None) -> None:
+        head, stored = self._head(), (index.prefix, index.allocated, unindexed)
         if head.index != stored:
             self._put_head(replace(head, index=stored))
 

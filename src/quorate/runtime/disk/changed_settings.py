@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from quorate.config import NEWER_SWITCHES, OPERATION_WORK_MS, Settings
+from quorate.config import NEWER_SWITCHES, Settings
 from quorate.core.tables import decode_snapshot
 from quorate.errors import ConfigurationError, MalformedMessage
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder
@@ -102,6 +102,7 @@ DEPENDS_ON: Final[dict[str, Callable[[Stored], bool]]] = {
     "request_bytes_max": _has_log,
     "reply_bytes_max": _has_log,
     "operation_work_ms": _has_log,
+    "once_bytes_per_client_max": _has_log,
     "sessions_per_client": _has_log,
     "recovery_pause_ms": _has_log,
     "state_format": _begins_empty,
@@ -145,7 +146,8 @@ def refuse_unsafe_changes(folder: ReplicaFolder, before: Mapping[str, str], stor
     if transition is not None and (stored.stable < transition.border or (before and stored_number < number)):
         return  # it has cast no vote in this configuration
     if before:  # versions that did not record these settings had no other values
-        before = {"operation_work_ms": str(OPERATION_WORK_MS), **dict.fromkeys(NEWER_SWITCHES, "false"), **before}
+        newer = ("operation_work_ms", *NEWER_SWITCHES)
+        before = {**{name: msgspec.json.encode(getattr(Settings(), name)).decode() for name in newer}, **before}
     if folder.configuration.settings.durability == "memory" and not stored.is_empty:
         old = before.get("durability", '"sync" or "async"')
         raise _refusal(folder, "durability", old, "and what it holds would be lost", _TO_MEMORY)
