@@ -1,7 +1,7 @@
 """A settlement ledger for organisations that do not trust each other. Each has one account, under its own name."""
 
 from dataclasses import dataclass
-from datetime import date
+from datetime import date, datetime
 from decimal import Decimal
 
 import quorate
@@ -12,6 +12,7 @@ Key = tuple[date, int]  # a payment's day and number
 
 @dataclass(frozen=True)
 class Payment:
+    at: datetime
     payer: str
     payee: str
     amount: Decimal
@@ -39,7 +40,8 @@ class Account:
 @quorate.keeps(quorate.Counter, "ledger/")
 @quorate.replicated
 class Book:
-    payments: quorate.SortedMap[Key, Payment] = quorate.SortedMap()
+    payments: quorate.Map[int, Payment] = quorate.Map()
+    by_day: quorate.SortedMap[Key, int] = quorate.SortedMap()
 
     def pay(self, payee: str, amount: Decimal) -> int:
         """Pay from the caller's account, and return the payment's number."""
@@ -55,12 +57,17 @@ class Book:
         source.balance -= amount
         target.balance += amount
         number = quorate.open_object(quorate.Counter, "ledger/payments").add(1)
-        self.payments[quorate.now().date(), number] = Payment(payer, payee, amount)
+        self.payments[number] = Payment(quorate.now(), payer, payee, amount)
+        self.by_day[quorate.now().date(), number] = number
         return number
 
     @quorate.reads
+    def payment(self, number: int) -> Payment:
+        return self.payments[number]
+
+    @quorate.reads
     def statement(self, since: date, after: Key | None = None, limit: int = 100) -> list[tuple[Key, Payment]]:
-        return self.payments.range((since,), after=after, limit=limit)
+        return [(key, self.payments[number]) for key, number in self.by_day.range((since,), after=after, limit=limit)]
 
     @quorate.reads
     def balance(self) -> Decimal:

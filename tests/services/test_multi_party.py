@@ -186,7 +186,8 @@ def test_one_member_with_all_its_keys_changes_only_what_the_ledger_allows(rules,
 
     assert paid[1:] == [amounts[-1]] * 2
     assert [books[name].balance() for name in ("oslo-app", "riga", "lima-app")] == [sum(paid) - 70, 70, -sum(paid)]
-    assert (books["riga"].statement(date.min)[0][1].payer, books["riga"].pay("oslo", Decimal(70))) == ("lima", 5)
+    assert books["riga"].statement(date.min)[0][1] == books["riga"].payment(1)
+    assert (books["riga"].payment(1).payer, books["riga"].pay("oslo", Decimal(70))) == ("lima", 5)
     tables = group.core(0).tables
     others = {row for row in op.decode_rows(tables.access.encode()) if row.grant.owner != "lima"}
     assert others == {op.AccessRow(one) for one in group.configuration.grants() if one.owner != "lima"}
