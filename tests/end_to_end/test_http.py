@@ -114,6 +114,13 @@ def test_errors_can_be_told_apart_and_change_nothing(web):
     assert web.get("/Purse/e/echo").json()["result"][0] == "0"
 
 
+def test_a_returned_tuple_is_described_without_prefix_items(web):
+    response = web.get("/openapi.json").json()["paths"]["/Purse/{object-name}/echo"]["get"]["responses"]["200"]
+    result = response["content"]["application/json"]["schema"]["properties"]["result"]
+    assert "prefixItems" not in result
+    assert len(result["items"]["anyOf"]) == result["minItems"] == result["maxItems"] == 3
+
+
 def test_the_document_follows_an_upgrade(web):
     assert list(web.get("/openapi.json").json()["paths"]["/Purse/{object-name}/add"]) == ["post"]
     Path("purse.py").write_text(PURSE + "\n    def is_new(self) -> bool:\n        return True\n")

@@ -18,7 +18,6 @@ from support.needs import need_program
 pytestmark = [pytest.mark.processes, pytest.mark.long, pytest.mark.timeout(900)]
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
-# No result has a tuple or a dict: schemathesis 4.32 rewrites `prefixItems` in a response, and rejects its own rewrite.
 ORDERS = """
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
@@ -28,6 +27,7 @@ from typing import Literal, NamedTuple
 from uuid import UUID
 import quorate
 
+Key = tuple[date, int]
 State = Enum("State", {"OPEN": "open", "PAID": "paid"})
 
 class Spot(NamedTuple):
@@ -48,21 +48,24 @@ class Note:
 class Echo:
     at: datetime
     number: int
-    ids: list[set[UUID]]
+    ids: dict[int, set[UUID]]
     span: timedelta | None
 
 @quorate.replicated
 class Orders:
     lines: quorate.SortedMap[tuple[date, int], Line | Note] = quorate.SortedMap()
 
-    def put(self, key: tuple[date, int], line: Line | Note, spot: Spot | None = None) -> list[Line | Note]:
+    def put(self, key: Key, line: Line | Note, spot: Spot | None = None) -> list[tuple[Key, Line | Note]]:
         self.lines[key] = line
-        return [one for _, one in self.lines.range(key, limit=3)]
+        return self.lines.range(key, limit=3)
+
+    def tally(self, sums: dict[str, Decimal], spots: dict[Key, Spot]) -> tuple[dict[str, Decimal], dict[Key, Spot]]:
+        return sums, spots
 
     @quorate.reads
     def echo(self, at: datetime, number: int, ids: dict[int, set[UUID]] = {}, span: timedelta | None = None
     ) -> Echo:
-        return Echo(at, number, list(ids.values()), span)
+        return Echo(at, number, ids, span)
 """
 
 

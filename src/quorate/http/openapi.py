@@ -40,7 +40,7 @@ def document(described: dict[str, Any], title: str, root: str, *, has_token: boo
         "security": [{"token": []}] if has_token else [],
         "paths": {f"/{one['class']}/{{object-name}}/{one['name']}": _path(one) for one in described["methods"]},
         "components": {
-            "schemas": described["components"],
+            "schemas": _without_positions(described["components"]),
             "responses": {"Problem": {"description": "An error", "content": {MEDIA_TYPE: {"schema": _PROBLEM}}}},
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
         },
@@ -67,7 +67,7 @@ def _path(method: dict[str, Any]) -> dict[str, Any]:
 
 
 def _operation(method: dict[str, Any], verb: str, parameters: list[Any]) -> dict[str, Any]:
-    result = object_schema({"result": method["result"], "receipt": _RECEIPT}, ["result"])
+    result = object_schema({"result": _without_positions(method["result"]), "receipt": _RECEIPT}, ["result"])
     return {
         "operationId": f"{verb}_{method['class']}_{method['name']}",
         "tags": [method["class"]],
@@ -78,6 +78,19 @@ def _operation(method: dict[str, Any], verb: str, parameters: list[Any]) -> dict
             "default": {"$ref": "#/components/responses/Problem"},
         },
     }
+
+
+def _without_positions(schema: Any) -> Any:
+    """Describe each tuple by its length and the union of its items. Schemathesis cannot read a response's schema that
+    has `prefixItems`."""
+    if type(schema) is list:
+        return list(map(_without_positions, schema))
+    if type(schema) is not dict:
+        return schema
+    schema = {word: _without_positions(value) for word, value in schema.items()}
+    if schema.get("type") == "array" and (items := schema.pop("prefixItems", None)):
+        schema["items"] = {"anyOf": items}
+    return schema
 
 
 def _json(schema: Schema) -> dict[str, Any]:
