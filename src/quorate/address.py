@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from quorate.errors import ConfigurationError
@@ -32,3 +34,12 @@ class Address(NamedTuple):
     def __str__(self) -> str:
         text = f"{self.url_host}:{self.port}"
         return text if text.isprintable() else repr(text)  # another party's line breaks would forge lines of output
+
+
+@lru_cache(256)
+def is_loopback(host: str) -> bool:
+    """Whether a host is this machine, whatever DNS says."""
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host.lower() == "localhost"

@@ -339,14 +339,7 @@ class Supervisor:
         )
 
     async def _start_gateway(self, listener: Listener) -> None:
-        arguments = [
-            "gateway",
-            listener.gateway.name or self._service,
-            str(self._cluster.client()),
-            "--listen",
-            str(listener),
-        ]
-        arguments += ["--log-level", self._log_level, *self._metrics_option(-1)]
+        arguments = [*self._gateway_arguments(), "--log-level", self._log_level, *self._metrics_option(-1)]
         child = await self._children.start("the gateway", arguments, self._gateway_ended, output=PIPE)
         words = await child.next_words()
         if not words:  # an open port would prove nothing, as another program may own it
@@ -487,9 +480,12 @@ class Supervisor:
         self._emit(event, text, pid=child.pid, exit_code=child.process.returncode)
 
     def _gateway_command(self) -> str:
+        return " ".join([own_name(), *self._gateway_arguments()])
+
+    def _gateway_arguments(self) -> list[str]:
         assert self._listener is not None
         name = self._listener.gateway.name or self._service
-        return f"{own_name()} gateway {name} {self._cluster.client()} --listen {self._listener}"
+        return ["gateway", name, str(self._cluster.client()), "--listen", str(self._listener)]
 
 
 def describe_failed_switch(report: Health, error: QuorateError) -> str:

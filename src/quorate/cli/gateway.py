@@ -6,7 +6,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, cast
 
@@ -22,7 +24,7 @@ from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
 )
-from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of
+from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of, tls_options
 from quorate.cli.common.metrics import gateway_metrics, metrics_option
 from quorate.cli.common.native_notice import log_if_native_is_missing
 from quorate.cli.common.options import Seconds, log_level_option
@@ -101,17 +103,7 @@ def gateway() -> None:
     help="Seconds that a command may wait for the cluster before its client gets an error.",
 )
 @wait_option
-@click.option(
-    "--tls-cert",
-    type=click.Path(path_type=Path),
-    help="Use TLS (rediss://) with this PEM certificate chain.",
-)
-@click.option("--tls-key", type=click.Path(path_type=Path), help="The private key of --tls-cert.")
-@click.option(
-    "--tls-ca",
-    type=click.Path(path_type=Path),
-    help="Mutual TLS: accept only clients with a certificate from one of these authorities.",
-)
+@tls_options("rediss")
 @click.option("--json", "as_json", is_flag=True, help="Print the listening address as JSON.")
 @metrics_option
 @log_level_option()
@@ -281,7 +273,7 @@ async def _serve(listener: _Listener, directory: Path, others: dict[bytes, Path]
         following = [asyncio.create_task(follow_passwords(server.roster.users, folders))]
         following.append(asyncio.create_task(_follow_cluster(client, server)))
         if listener.certificate is not None:
-            following.append(asyncio.create_task(_follow_certificate(listener.certificate)))
+            following.append(asyncio.create_task(follow_certificate(listener.certificate)))
         try:
             served = gateway_metrics(metrics, client, REDIS, server.traffic, folders.values(), listener.certificate)
             stack.enter_context(served)
@@ -291,7 +283,7 @@ async def _serve(listener: _Listener, directory: Path, others: dict[bytes, Path]
                 following.append(asyncio.create_task(longest))
                 with suppress(TimeoutError):
                     await asyncio.wait_for(is_known.wait(), _SETTING_SECONDS)
-                _announce(server, listener.as_json)
+                announce(REDIS, Address(*server.address), "Redis protocol at ", listener.as_json)
                 await startup.stopped.wait()
         finally:
             for task in following:
@@ -301,31 +293,34 @@ async def _serve(listener: _Listener, directory: Path, others: dict[bytes, Path]
 
 
 async def follow_passwords(users: Users, folders: dict[bytes, Path], seconds: float = PASSWORD_SECONDS) -> None:
-    """Poll the password files, and apply changes to later AUTH commands.
+    """Poll the password files, and apply changes to later AUTH commands."""
+    async with asyncio.TaskGroup() as tasks:
+        for name, folder in folders.items():
+            known, change = users.named(name).password, partial(users.change_password, name)
+            tasks.create_task(follow_password(name, folder, PASSWORD_FILE, known, change, seconds))
+
+
+async def follow_password(
+    user: bytes, folder: Path, file: str, known: bytes | None, change: Callable[[bytes], None], seconds: float
+) -> None:
+    """Poll a password file, and call *change* with each new password.
 
     If the file is gone or cannot be used, nothing changes. Otherwise a mistake would open the gateway to everybody.
     """
-    log = logging.getLogger("quorate")
-    shown = {name: name.decode(errors="backslashreplace") for name in folders}
-    known = {name: users.named(name).password for name in folders}
-    complaints: dict[bytes, str] = {}
+    log, shown, complaint = logging.getLogger("quorate"), user.decode(errors="backslashreplace"), ""
     while True:
         await asyncio.sleep(seconds)
-        for name, folder in folders.items():
+        try:
+            if (password := read_password(folder, file)) != known:
+                if password is None:
+                    raise ConfigurationError(f"{password_path(folder, file)} is gone")
+                change(known := password)
+                log.warning("password-changed", extra={"fields": {"user": shown}})
             complaint = ""
-            try:
-                password = read_password(folder)
-                if password is None and known[name] is not None:
-                    complaint = f"{password_path(folder)} is gone"
-            except ConfigurationError as error:
-                password, complaint = None, str(error)
-            if complaint and complaint != complaints.get(name):
-                log.warning("password-kept", extra={"fields": {"user": shown[name], "reason": complaint}})
-            complaints[name] = complaint
-            if password is not None and password != known[name]:
-                known[name] = password
-                users.change_password(name, password)
-                log.warning("password-changed", extra={"fields": {"user": shown[name]}})
+        except ConfigurationError as error:
+            if complaint != str(error):
+                log.warning("password-kept", extra={"fields": {"user": shown, "reason": str(error)}})
+            complaint = str(error)
 
 
 async def follow_longest_string(
@@ -363,17 +358,17 @@ async def _follow_cluster(client: AsyncClient, server: RespServer) -> None:
         await client.next_configuration()
 
 
-async def _follow_certificate(certificate: GatewayCertificate) -> None:
+async def follow_certificate(certificate: GatewayCertificate) -> None:
     """Poll the certificate files, and reload them if they change."""
     while True:
         await asyncio.sleep(PASSWORD_SECONDS)
         certificate.look_again()
 
 
-def _announce(server: RespServer, as_json: bool) -> None:
-    host, port = server.address
+def announce(protocol: str, address: Address, label: str, as_json: bool) -> None:
+    """Tell the service manager and the user that a gateway listens."""
     notify("READY=1")
     if as_json:
-        print_json({"protocol": REDIS, "host": host, "port": port, "pid": os.getpid()})
-        return
-    say(f"Redis protocol at {Address(host, port)}")
+        print_json({"protocol": protocol, "host": address.host, "port": address.port, "pid": os.getpid()})
+    else:
+        say(f"{label}{address}")

@@ -3,40 +3,40 @@
 from __future__ import annotations
 
 import asyncio
-import logging
-import os
 import socket
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 import uvloop
 
 import quorate
-from quorate.address import Address
+from quorate.address import Address, is_loopback
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import ClusterCommand, directory_argument
-from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of
+from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of, tls_options
 from quorate.cli.common.metrics import gateway_metrics, metrics_option
 from quorate.cli.common.native_notice import log_if_native_is_missing
 from quorate.cli.common.options import Seconds, log_level_option
-from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.startup import Startup, transient_errors_as_failures, wait_option
-from quorate.cli.gateway import PASSWORD_SECONDS, password_path, read_password
+from quorate.cli.gateway import (
+    PASSWORD_SECONDS,
+    announce,
+    follow_certificate,
+    follow_password,
+    password_path,
+    read_password,
+)
 from quorate.errors import ConfigurationError
 from quorate.host.system import allow_open_files
 from quorate.local.addresses import LOOPBACK
-from quorate.monitor.service_manager import notify
 from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import HTTP_GATEWAY, has_classes
 
-if TYPE_CHECKING:
-    from quorate.http import Gateway
-
 TOKEN_FILE: Final = "http.token"
-_FILE: Final = click.Path(path_type=Path)
 
 
 @click.command(cls=ClusterCommand)
@@ -44,9 +44,7 @@ _FILE: Final = click.Path(path_type=Path)
 @click.option("--listen", default=f"{LOOPBACK}:{HTTP_GATEWAY.port}", show_default=True, help="Where clients connect.")
 @click.option("--timeout", default=30.0, show_default=True, type=Seconds(), help="Seconds that a call may wait.")
 @wait_option
-@click.option("--tls-cert", type=_FILE, help="Use TLS (https://) with this PEM certificate chain.")
-@click.option("--tls-key", type=_FILE, help="The private key of --tls-cert.")
-@click.option("--tls-ca", type=_FILE, help="Mutual TLS: accept only clients with a certificate from these authorities.")
+@tls_options("https")
 @click.option("--json", "as_json", is_flag=True, help="Print the listening address as JSON.")
 @metrics_option
 @log_level_option()
@@ -100,10 +98,12 @@ async def _serve(
     as_json: bool,
 ) -> None:
     from quorate.http import Gateway
-    from quorate.http.requests import is_loopback
     from quorate.http.server import CONNECTIONS_MAX, Server
 
-    startup, token = Startup(patience), _read_token(directory, is_needed=not is_loopback(address.host))
+    startup, token = Startup(patience), read_password(directory, TOKEN_FILE)
+    if token is None and not is_loopback(address.host):
+        path = password_path(directory, TOKEN_FILE)
+        raise ConfigurationError(f"this gateway needs a token: (umask 077; openssl rand -hex 16 > {path})")
     if not await startup.wait_for_addresses(address, metrics):
         return
     allow_open_files(2 * CONNECTIONS_MAX)
@@ -117,10 +117,15 @@ async def _serve(
                 return
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(server.serve([listener]))
-                following = tasks.create_task(_follow_files(server.gateway, directory, certificate))
-                _announce(address, "https" if certificate else "http", as_json)
+                change = partial(setattr, server.gateway, "token")
+                polls = [follow_password(b"http", directory, TOKEN_FILE, token, change, PASSWORD_SECONDS)]
+                if certificate is not None:
+                    polls.append(follow_certificate(certificate))
+                following, scheme = list(map(tasks.create_task, polls)), "https" if certificate else "http"
+                announce(scheme, address, f"HTTP gateway at {scheme}://", as_json)
                 await startup.stopped.wait()
-                following.cancel()
+                for task in following:
+                    task.cancel()
                 server.should_exit = True
 
 
@@ -129,35 +134,3 @@ def _listen(address: Address) -> socket.socket:
         return socket.create_server(address, family=socket.AF_INET6 if ":" in address.host else socket.AF_INET)
     except OSError as error:
         raise ConfigurationError(f"--listen {address}: {error.strerror}; name another address") from error
-
-
-def _read_token(directory: Path, *, is_needed: bool) -> bytes | None:
-    token, path = read_password(directory, TOKEN_FILE), password_path(directory, TOKEN_FILE)
-    if token is None and is_needed:
-        raise ConfigurationError(f"this gateway needs a token: (umask 077; openssl rand -hex 16 > {path})")
-    return token
-
-
-async def _follow_files(gateway: Gateway, directory: Path, certificate: GatewayCertificate | None) -> None:
-    """Reload the token and the certificate. A token stays in force if its file is gone or unusable."""
-    complaint = ""
-    while True:
-        await asyncio.sleep(PASSWORD_SECONDS)
-        if certificate is not None:
-            certificate.look_again()
-        try:
-            gateway.token, complaint = _read_token(directory, is_needed=gateway.token is not None), ""
-        except ConfigurationError as error:
-            if complaint != str(error):
-                logging.getLogger("quorate").warning(
-                    "password-kept", extra={"fields": {"user": "http", "reason": str(error)}}
-                )
-            complaint = str(error)
-
-
-def _announce(address: Address, scheme: str, as_json: bool) -> None:
-    notify("READY=1")
-    if as_json:
-        print_json({"protocol": scheme, "host": address.host, "port": address.port, "pid": os.getpid()})
-    else:
-        say(f"HTTP gateway at {scheme}://{address}")

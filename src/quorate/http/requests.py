@@ -5,13 +5,12 @@ from __future__ import annotations
 import json
 import re
 from decimal import Decimal
-from functools import lru_cache
 from hmac import compare_digest
-from ipaddress import ip_address
 from typing import Any, Final
 
 from starlette.requests import ClientDisconnect, Request
 
+from quorate.address import is_loopback
 from quorate.http.problems import Problem
 from quorate.objects.calls import JSON_SUFFIX
 from quorate.objects.idempotency import KEEP_SECONDS, KEEP_SECONDS_MAX, KEY_LENGTH_MAX, with_key
@@ -29,15 +28,6 @@ HEADERS: Final = {
 }
 """The optional headers of a POST, each with its pattern and a description of that."""
 _parse: Final = json.JSONDecoder(parse_float=Decimal, parse_constant=int).decode  # `int` refuses NaN, which is no JSON
-
-
-@lru_cache(256)
-def is_loopback(host: str) -> bool:
-    """Whether a host is this machine, whatever DNS says."""
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host.lower() == "localhost"
 
 
 def refuse_foreign_pages(headers: Headers) -> None:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from ipaddress import ip_address
 from typing import Final, Literal, NamedTuple
 
 from quorate import features
+from quorate.address import is_loopback
 from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.host.manual import MANUAL
@@ -310,16 +310,8 @@ def _restore(case: _Case) -> Trial:
     for host, group in diagnosis.group_by_value(dict(enumerate(member.host for member in members))):
         if len(group) > max(1, case.quorums.faults):
             text = f"{name_replicas(group)} share the host {host}, whose loss stops the cluster: use more machines"
-            findings.append(Finding("note" if _is_loopback(host) else "soon", text))
+            findings.append(Finding("note" if is_loopback(host) else "soon", text))
     return Trial(case.evidence.backup.is_known, findings)
-
-
-def _is_loopback(host: str) -> bool:
-    """Whether *host* is a loopback address, which implies a deliberate single-machine trial."""
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
 
 
 QUESTIONS: Final[dict[str, tuple[str, Callable[[_Case], Trial]]]] = {

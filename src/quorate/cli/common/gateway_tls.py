@@ -1,11 +1,15 @@
-"""TLS between Redis clients and the gateway (`rediss://`): server certificate and client verification."""
+"""TLS between a gateway and its clients: server certificate and client verification."""
 
 from __future__ import annotations
 
 import logging
 import ssl
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Final
+
+import click
 
 from quorate.auth.keyfile import refuse_open_file
 from quorate.errors import ConfigurationError
@@ -90,6 +94,15 @@ def _refuse_to_ask() -> bytes:
         "--tls-key: the key is encrypted, and the gateway cannot ask for its passphrase; write it without one: "
         "openssl pkey -in KEY -out NEW"
     )
+
+
+def tls_options(scheme: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
+    """Return a decorator that adds the options for `certificate_of`."""
+    option = partial(click.option, type=click.Path(path_type=Path))
+    certificate = option("--tls-cert", help=f"Use TLS ({scheme}://) with this PEM certificate chain.")
+    key = option("--tls-key", help="The private key of --tls-cert.")
+    ca = option("--tls-ca", help="Mutual TLS: accept only clients with a certificate from one of these authorities.")
+    return lambda command: certificate(key(ca(command)))
 
 
 def certificate_of(certificate: Path | None, key: Path | None, authority: Path | None) -> GatewayCertificate | None:
