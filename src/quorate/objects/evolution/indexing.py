@@ -16,7 +16,8 @@ from quorate.objects.stored import StoredClass
 
 QUEUE: Final = b"\0indexing"
 """Key of the list of objects that have a large unindexed map, as (class name, object key)."""
-ENTRIES_PER_TICK: Final = 1000
+ENTRIES_PER_TICK: Final = 250
+"""About 20 ms of work in a map of a million entries. Requests run between ticks."""
 _read_queue: Final = msgspec.msgpack.Decoder(list[tuple[str, bytes]]).decode
 
 
