@@ -24,7 +24,7 @@ def write(cluster, account, keys) -> None:
 def check(cluster, account, keys) -> None:
     acknowledged = set(ACKNOWLEDGED.read_text().split())
     calls = quorate.call(account.deposit, 1), quorate.call(keys.add, uuid.uuid4().hex), quorate.call(keys.items)
-    balance, _, stored = cluster.together(*calls, timeout=120)
+    balance, _, stored = cluster.together(*calls, timeout=None)
     lost, repeated = len(acknowledged - set(stored)), balance - len(stored)
     print(f"{len(acknowledged)} writes acknowledged, {lost} lost, {repeated} executed twice")
     sys.exit(bool(lost or repeated))

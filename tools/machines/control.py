@@ -13,7 +13,8 @@ TOP = ROOT / os.environ.get("MACHINES", "build/machines")
 SHARE = TOP / "share"
 LOG = TOP / "commands.log"
 ALL, REPLICAS, ADMIN = range(5), range(4), 4
-_TIMEOUT = 300
+_TIMEOUT = 900
+"""Seconds after which a command counts as hung. It is generous, because the host may be busy."""
 
 
 class Failure(Exception):

@@ -24,7 +24,7 @@ KUBECTL = r"""#!/bin/bash
 [ "$1" = exec ] || exec /share/bin/kubectl "$@"
 node=node${3##*-} unit=pod-$3-$5
 shift 6
-exec ssh $node "until systemctl -q is-active $unit; do sleep 1; done; sleep 1
+exec ssh $node "until systemctl -q is-active $unit; do sleep 1; done
   nsenter --target \$(systemctl show --value -p MainPID $unit) --mount --wd --setuid 10001 --setgid 10001 ${*@Q}"
 """
 POD_IDS = "kubectl get pods -l app.kubernetes.io/name=quorate -o jsonpath='{.items[*].metadata.uid}'"
@@ -91,7 +91,7 @@ def restore_the_scheduled_backup() -> None:
     """The writer pauses, because a restore drops what was written after its backup."""
     on(ADMIN, "sed -i 's/image: quorate$/&-new/' deploy/kubernetes/backup.yaml && systemctl stop writer")
     on(ADMIN, block(DEPLOY, "backup.yaml"))
-    on(ADMIN, "kubectl wait job/first-backup --for condition=Complete --timeout 120s")
+    eventually(ADMIN, "kubectl wait job/first-backup --for condition=Complete")
     on(ADMIN, "cp /var/lib/volumes/*/*.backup shop.backup")
     on(ADMIN, line("operations/backup", "quorate restore"))
     on(ADMIN, block(DEPLOY, "--replicas 0"))

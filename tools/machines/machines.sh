@@ -65,7 +65,7 @@ boot_one() {
       --register=no --keep-unit --network-namespace-path "/run/netns/$name-$1" --resolv-conf=off --link-journal=no \
       --console=read-only --bind /dev/fuse --bind "$top/share:/share"
   ) </dev/null >"$own/console" 2>&1 &
-  for _ in $(seq 240); do
+  for _ in $(seq 900); do
     if on "$1" systemctl is-active --quiet ssh 2>/dev/null; then return; fi
     sleep 0.5
   done

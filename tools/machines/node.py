@@ -63,6 +63,7 @@ class Pod:
     def _start(self) -> None:
         container = self.containers[0]
         properties = [
+            "Type=exec",  # the unit is active only once its mounts exist, which `kubectl exec` enters
             f"User={self.spec['securityContext']['runAsUser']}",
             f"Environment=PYTHONPATH=/share/images/{container['image']}",
             *("WorkingDirectory=/data", "ProtectSystem=strict", "NoNewPrivileges=yes", "CapabilityBoundingSet="),
