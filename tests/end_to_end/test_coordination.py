@@ -12,7 +12,7 @@ import pytest
 
 import quorate
 from quorate import blocking
-from quorate.client import awaits, steps
+from quorate.client import awaits, clean_ups, steps
 from support.objects.coordination_model import Worker, judge
 from support.samples import short_and_long
 
@@ -194,3 +194,26 @@ def test_a_burst_wakes_as_many_as_it_has_items_with_one_look(start_cluster, monk
 
     assert sorted(taken.item for taken in asyncio.run(burst())) == list(range(count))
     assert len(looks) < 10
+
+
+def test_a_cancellation_that_also_closes_the_client_gives_the_lock_back(start_cluster, monkeypatch):
+    folder = start_cluster("--service", "objects", "--replicas", "1", with_redis=False).wait_until_up().directory
+    monkeypatch.setattr(clean_ups, "_WAIT_SECONDS", 120)
+
+    async def main():
+        task, call_later = asyncio.current_task(), steps._call_later
+
+        async def cancel_before_the_reply(step):
+            monkeypatch.setattr(steps, "_call_later", call_later)
+            grant = await call_later(step)
+            task.cancel()
+            return grant
+
+        monkeypatch.setattr(steps, "_call_later", cancel_before_the_reply)
+        async with quorate.connect(folder / "client", wait_seconds=60) as client:
+            await quorate.aio(client.open(quorate.Lock, "export", timeout=120).acquire)(3600)
+
+    with pytest.raises(asyncio.CancelledError):
+        asyncio.run(main())
+    with quorate.connect_sync(folder / "client", wait_seconds=60) as client:
+        assert client.open(quorate.Lock, "export", timeout=120).available() == 1

@@ -20,6 +20,7 @@ from quorate.client import receipted
 from quorate.client.administration import Administration
 from quorate.client.awaits import Awaits
 from quorate.client.backups import BackupQuestions, Pieces
+from quorate.client.clean_ups import wait_for_clean_ups
 from quorate.client.coalescer import Coalescer
 from quorate.client.following import look_when_cut_off, write_down
 from quorate.client.inspection import Inspections
@@ -590,5 +591,8 @@ async def connect(
         yield client
     finally:
         looking.cancel()
-        client.close()
+        try:
+            await wait_for_clean_ups()
+        finally:
+            client.close()
         await client.wait_closed()

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar, cast
 from weakref import WeakValueDictionary
 
+from quorate.client.clean_ups import start_clean_up
 from quorate.client.timeouts import timeout
 from quorate.client.watches import AsyncWatch
 from quorate.errors import RequestFailed, WatchTimeout
@@ -29,8 +30,6 @@ from quorate.objects.opened import (
 
 _Result = TypeVar("_Result")
 
-_UNDOING: Final[set[asyncio.Task[None]]] = set()
-"""Strong references to the clean-up tasks, which the event loop holds only weakly."""
 _LINES: Final[WeakValueDictionary[tuple[object, ...], _Line]] = WeakValueDictionary()
 
 
@@ -169,8 +168,7 @@ async def _call_or_undo(step: Pending[Any], undo: Callable[[Any], Steps[None]]) 
     try:
         return await asyncio.shield(sent)
     except asyncio.CancelledError:
-        _UNDOING.add(task := asyncio.create_task(clean_up(), context=Context()))
-        task.add_done_callback(_UNDOING.discard)
+        start_clean_up(clean_up())
         raise
 
 
