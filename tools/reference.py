@@ -34,7 +34,8 @@ What `quorate COMMAND --help` prints, for every command. Many take `--json`, for
 _SETTINGS: Final = """# Settings
 
 They are in `cluster.toml` under `[settings]`. The table has the defaults of a new cluster. A missing line means the
-default, except that `early_proposals` is then `false`, as in a new cluster without `sync`. Names that end in `_ms` are
+default, except that `call_cpu_ms` is then 0,
+and `early_proposals` is `false`, as in a new cluster without `sync`. Names that end in `_ms` are
 milliseconds, those that end in `_bytes_max` bytes. [`quorate settings`](../operations/members.md#settings) changes all
 but `durability` and `transport` while the cluster runs. The class of a setting says
 [how to change it by hand](reconfiguration.md#changing-settings-offline):

@@ -45,6 +45,7 @@ discarded the keys needed to verify it."""
 DEFAULT_DURABILITY: Final = "sync"
 """Durability of a new cluster, and of a `cluster.toml` that omits the setting."""
 OPERATION_WORK_MS: Final = 1000
+CALL_CPU_MS: Final = 60_000
 CHECKPOINT_BYTES: Final = 32 << 20
 
 
@@ -87,6 +88,7 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     early_proposals: bool = False
     multi_party: bool = False
     once_bytes_per_client_max: Annotated[int, Meta(ge=1024, le=2**40)] = 1 << 30
+    call_cpu_ms: Annotated[int, Meta(ge=0, le=2**31)] = 0
 
     @property
     def window(self) -> int:
@@ -133,6 +135,7 @@ SETTING_COMMENTS: Final = {
     "early_proposals": "the primary proposes before its own sync, so a write waits for two syncs in a row, not three",
     "multi_party": "no organisation can delete shared objects, erase data or change another's clients on its own",
     "once_bytes_per_client_max": "maximum size of the outcomes stored for one client's idempotency keys",
+    "call_cpu_ms": "CPU time after which a call is interrupted, and dropped if that happens at all replicas; 0: never",
 }
 """The description of each setting, for `cluster.toml` and the manual."""
 
@@ -172,6 +175,7 @@ SETTING_CLASSES: Final[dict[str, SettingClass]] = {
     "early_proposals": "fixed",
     "multi_party": "fixed",
     "once_bytes_per_client_max": "fixed",
+    "call_cpu_ms": "local",
 }
 """How each setting can be changed by editing `cluster.toml`.
 
@@ -185,6 +189,7 @@ NEWER_SWITCHES: Final = {
     "early_proposals": features.EARLY_PROPOSALS,
     "multi_party": features.ORGANISATIONS,
     "once_bytes_per_client_max": features.IDEMPOTENCY_KEYS,
+    "call_cpu_ms": features.STUCK_VOTES,
 }
 """Settings that older releases do not know, with the state format that each needs."""
 
@@ -209,6 +214,7 @@ def new_settings(**changes: Any) -> Settings:
     """
     durability = changes.setdefault("durability", DEFAULT_DURABILITY)
     changes.setdefault("early_proposals", durability == "sync")
+    changes.setdefault("call_cpu_ms", CALL_CPU_MS)
     return Settings(**changes)
 
 

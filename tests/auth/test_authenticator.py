@@ -46,9 +46,11 @@ from quorate.messages.protocol import (
     Request,
     StatePieces,
     Status,
+    Stuck,
     ViewChange,
 )
 from quorate.messages.reads import Await, Read, ReadReply
+from quorate.messages.skips import Stance
 from support.core.group import configuration_of, key_pair
 
 D = b"d" * 32
@@ -83,6 +85,7 @@ def of_replica(sender: int) -> list[Message]:
         StatePieces(0, (), sender),
         NewKey(1, D, sender),
         NewConfiguration(D, sender, 0),
+        Stuck(1, D, 0, Stance.DROP, sender),
     ]
 
 
@@ -99,7 +102,7 @@ def test_every_type_has_a_scheme() -> None:
     policy = policy_of(configuration_of(4))
     assert set(policy) == set(get_args(Message))
     signed = {kind for kind, scheme in policy.items() if scheme is Scheme.SIGNATURE}
-    assert signed == {Request, Checkpoint, ViewChange, NewView, NewKey, NewConfiguration, LogEntries}
+    assert signed == {Request, Checkpoint, ViewChange, NewView, NewKey, NewConfiguration, Stuck, LogEntries}
     everything = policy_of(configuration_of(4, SIGNED))
     assert {kind for kind, scheme in everything.items() if scheme is not Scheme.SIGNATURE} == {
         Inspect,

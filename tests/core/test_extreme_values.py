@@ -130,6 +130,8 @@ def example_of(kind, end):
             return bytes(kind.min_length or 0)
         case inspect.BoolType():
             return False
+        case inspect.EnumType():
+            return list(kind.cls)[-end]
         case inspect.VarTupleType():
             return (example_of(kind.item_type, end),)
         case inspect.StructType():

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from quorate.client.sync import connect_sync
+from quorate.config import new_settings
 from quorate.errors import QuorateError
 from quorate.folders.folder import ClusterFolder, create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
@@ -70,7 +71,7 @@ def ask_in_vain(cluster: ClusterFolder, operation: bytes, seconds: float) -> Non
 def test_it_is_refused_after_some_deaths_and_can_be_skipped(tmp_path: Path, helpers: Any) -> None:
     (tmp_path / "deadly.py").write_text(SERVICE)
     addresses = [(LOOPBACK, port) for port in free_ports(4)]
-    cluster = create_cluster(tmp_path / "cluster", addresses, "deadly:Deadly")
+    cluster = create_cluster(tmp_path / "cluster", addresses, "deadly:Deadly", new_settings(call_cpu_ms=0))
     replicas = Restarted(cluster, tmp_path)
 
     def refusals() -> list[str]:

@@ -272,7 +272,6 @@ def test_a_call_that_never_returns_is_named_with_a_remedy_that_works(start_clust
     for command in ("status", "doctor"):
         assert line[0] in ask(shop, command, code=1, seconds=0.1)
     assert run_quorate("skip", str(shop), line[1]).returncode == 0
-    cluster.kill_replica(0)
     cluster.end()
     start_cluster(directory=shop).wait_until_up()
     assert call(shop, "sell") == "2\n"

@@ -146,7 +146,7 @@ def test_a_slow_batch_that_ends_after_skip_is_not_acknowledged_and_then_lost(up,
     assert ask(b"get") == b"2"
 
 
-def test_a_deadly_timer_is_skipped_and_runs_once_its_class_is_corrected(up, helpers) -> None:
+def test_a_deadly_timer_is_dropped_and_runs_once_its_class_is_corrected(up, helpers) -> None:
     later = """
     def later(self, size: int) -> int:
         return max(quorate.call_later(number / 1000, self._grow, size) for number in range(250))
@@ -157,8 +157,7 @@ def test_a_deadly_timer_is_skipped_and_runs_once_its_class_is_corrected(up, help
     Path("bank.py").write_text(BANK + later)
     cluster = up("bank")
     call("later(10**15)")
-    (number,) = re.findall(r"skip DIR (\d+)", helpers.eventually(lambda: troubles(helpers), "the timer")[0])
-    assert helpers.quorate("skip", "c", number).returncode == 0
+    helpers.eventually(lambda: "operation-dropped" in cluster.output, "the drop", 90)
     assert call("deposit(1)") == 1
     cluster.end()
 

@@ -321,4 +321,15 @@ OF_LIVENESS = [
         "pass",
         "EARLY-3",
     ),
+    liveness(
+        "a quorum of STUCK is enough", "core.stuck:choose_vote", "core.replica_count", "core.quorums.quorum", "STUCK-3"
+    ),
+    liveness("f + 1 votes end the vote", "core.stuck:conclude", "core.quorums.quorum", "core.quorums.weak", "STUCK-4"),
+    liveness(
+        "a replay has a limit",
+        "core.stuck:is_limited",
+        "core.guard.attempts.is_replay(sequence_number)",
+        "False",
+        "STUCK-2",
+    ),
 ]

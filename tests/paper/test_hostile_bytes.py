@@ -34,9 +34,11 @@ from quorate.messages.protocol import (
     Reply,
     Request,
     StatePieces,
+    Stuck,
     ViewChange,
 )
 from quorate.messages.protocol import Status as StatusMessage
+from quorate.messages.skips import Stance
 from support.core.group import Group, configuration_of
 
 TOP = 2**63 - 1
@@ -194,6 +196,7 @@ def hostile_messages(group: Group, sender: int) -> list[tuple[Message, tuple[byt
         (Checkpoint(0, DIGEST, sender, TOP), ()),
         (FetchBatches((DIGEST,) * 2, sender), ()),
         (FetchBatches((DIGEST,), sender), ()),
+        (Stuck(TOP, DIGEST, 2**32 - 1, Stance.DROP, sender), ()),
         (FetchState(0, (), sender), ()),
         (FetchState(0, ((), (0,), (2**32 - 1,) * 16), sender), ()),
         (FetchState(TOP, ((1,),), sender), ()),

@@ -22,7 +22,7 @@ from support.protocol_page import PAGE, ROOT, RULES, rows
 
 ID = re.compile(
     r"\b(?:ACCESS|BACKUP|COM|CP|DEC|DIG|DISK|EARLY|EPOCH|EXEC|FETCH|FRAME|GC|GUARD|INV|KEY|LINK|MEMBER|NV|PP|PREP|PROOF"
-    r"|REC|REQ|RO|SEP|SPACE|SESS|ST|STAT|TENT|TIME|TIMER|VC|VOTE)-(?:\d+|A|B)\b"
+    r"|REC|REQ|RO|SEP|SPACE|SESS|ST|STAT|STUCK|TENT|TIME|TIMER|VC|VOTE)-(?:\d+|A|B)\b"
 )
 KINDS = {kind.__name__: kind for kind in get_args(Message)}
 NOT_FOR_REPLICAS = {"Reply", "ReadReply", "Inspect", "Inspection", "BackupPieces", "LogEntries"}

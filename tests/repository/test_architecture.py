@@ -224,7 +224,11 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     },
     "__init__": CORE_PORTS,
     "lab.adversary": {*CORE_PORTS, "effects", "new_view"},
-    "runtime": {*CORE_PORTS, "effects", "meter", "replay", "replica", "reserve", "sessions", "tables"},
+    "runtime": {
+        *CORE_PORTS,
+        *("effects", "meter", "replay", "replica", "reserve", "sessions", "tables"),
+        *("context", "guard", "stuck"),  # an interrupt comes in the middle of a turn, so it cannot go through `Replica`
+    },
     "compiled_replica": {
         *CORE_PORTS,
         *("attestation", "context", "effects", "execution", "log", "replica", "report", "tables"),

@@ -33,9 +33,11 @@ from quorate.messages.protocol import (
     Request,
     StatePieces,
     Status,
+    Stuck,
     ViewChange,
 )
 from quorate.messages.reads import Answer, Await, Read, ReadReply
+from quorate.messages.skips import Stance
 
 naturals = st.one_of(st.integers(0, 300), st.integers(0, 2**63 - 1), st.just(2**63 - 1))
 replicas = st.integers(0, 63)
@@ -87,6 +89,7 @@ OF_TYPE: dict[type, st.SearchStrategy[Message]] = {
     Inspection: st.builds(Inspection, naturals, texts, replicas),
     FetchState: st.builds(FetchState, naturals, many(paths), replicas),
     StatePieces: st.builds(StatePieces, naturals, many(paths), replicas),
+    Stuck: st.builds(Stuck, naturals, digests, st.integers(-1, 2**32 - 1), st.sampled_from(Stance), replicas),
     NewConfiguration: st.builds(NewConfiguration, digests, replicas, naturals),
     NewKey: st.builds(NewKey, naturals, digests, replicas),
     FetchBackup: st.builds(FetchBackup, digests, naturals, naturals, many(paths)),

@@ -6,6 +6,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use super::known::PythonCore;
+use crate::headroom::Headroom;
 use crate::python::{call, get};
 use crate::wire::{Digest, DIGEST_BYTES};
 
@@ -15,6 +16,26 @@ const DONE_AT: usize = 64;
 const OPERATION_AT: usize = 152;
 const LAST_WORDS_AT: usize = 408;
 const BATCH_BYTES: usize = 8 + DIGEST_BYTES;
+
+/// `messages.skips.NOWHERE`.
+pub const NOWHERE: i64 = -2;
+
+/// `Attempts.position`: which operation of the batch is running.
+#[derive(Default)]
+pub struct Position(Option<Headroom>);
+
+impl Position {
+    pub fn read(python: &PythonCore, py: Python<'_>) -> PyResult<Self> {
+        let attempts = get!(python.objects.guard.bind(py), attempts);
+        Ok(Position(Some(Headroom::of(&get!(attempts, position))?)))
+    }
+
+    pub fn set(&self, py: Python<'_>, position: i64) {
+        if let Some(cell) = &self.0 {
+            cell.set(py, position);
+        }
+    }
+}
 
 #[derive(Default)]
 pub enum Attempts {

@@ -9,6 +9,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict};
 use sha2::{Digest as _, Sha256};
 
+use super::attempts::NOWHERE;
 use super::batch::{Batch, Request};
 use super::effects::{Effect, Trace};
 use super::meter::Kind;
@@ -279,6 +280,7 @@ impl Replica {
             self.check_headroom(py)?;
         }
         self.state.deadline = None;
+        self.state.first_position = 0;
         batch.requests.iter().map(|request| self.execute_request(py, number, request)).collect()
     }
 
@@ -364,7 +366,13 @@ impl Replica {
     }
 
     /// The loop of `execution.run`: the results of the operations.
-    fn execute_operations(&self, py: Python<'_>, number: u64, request: &Request, grant: &Grant) -> PyResult<Results> {
+    fn execute_operations(
+        &mut self,
+        py: Python<'_>,
+        number: u64,
+        request: &Request,
+        grant: &Grant,
+    ) -> PyResult<Results> {
         let began = clocks::monotonic();
         let operations = wire::Request::read(&request.payload).expect("the request was read before").operations;
         let mut results = Collected::new(self.python.settings.reply_bytes_max, self.state.state_format);
@@ -397,14 +405,17 @@ impl Replica {
                 context = Some(self.context(py, &request.client, number, Some(grant))?);
             }
             let context = context.as_ref().expect("it was made a moment ago");
+            self.state.position.set(py, (self.state.first_position + place) as i64);
             match self.execute_operation(py, operations[place], context)?.cast::<PyBytes>() {
                 Ok(result) => results.add(result.as_bytes()),
                 Err(_) => results.add_none(),
             }
+            self.state.position.set(py, NOWHERE);
             self.check_headroom(py)?;
             place += 1;
         }
         self.python.objects.meter.charge(py, &request.client, Kind::Request, request.session, place, began)?;
+        self.state.first_position += operations.len();
         Ok(results.end())
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use pyo3::prelude::*;
 
-use super::attempts::Attempts;
+use super::attempts::{Attempts, Position};
 use super::batch::{Batch, Proposal, Request, Session};
 use super::estimates::Estimate;
 use super::lent::Contents;
@@ -268,6 +268,9 @@ pub struct State {
 
     // These do not change here.
     pub attempts: Attempts,
+    pub position: Position,
+    /// `Guard.first_position`.
+    pub first_position: usize,
     pub replay: Replay,
     /// The other replicas, what each has executed, and its low watermark.
     pub peer_marks: Vec<(u64, u64, u64)>,

@@ -8,7 +8,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyList, PySet, PyTuple};
 
 use super::allowance::Allowance;
-use super::attempts::Attempts;
+use super::attempts::{Attempts, Position};
 use super::batch::{Proposal, Request, Session};
 use super::effects::Effect;
 use super::estimates::Estimate;
@@ -120,6 +120,7 @@ impl Replica {
             proposing: read!(get!(core, hand_overs), proposing),
             promised: read!(reads, promised),
             attempts: Attempts::read(&self.python, py)?,
+            position: Position::read(&self.python, py)?,
             replay: Replay::read(&core)?,
             changed_at: read!(reads, changed_at),
             reads_in_python: read!(reads, _count),

@@ -10,12 +10,14 @@ import time
 from asyncio.subprocess import PIPE
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from textwrap import indent
 from typing import Any, Final, Protocol
 
 from quorate.address import Address
 from quorate.admin.call_watch import DivergenceWatch, newly_stuck
+from quorate.admin.crashed_calls import CrashedCalls
 from quorate.admin.listening import Listener
 from quorate.admin.merged_output import MergedOutput
 from quorate.admin.newcomers import retire
@@ -67,7 +69,7 @@ class Emit(Protocol):
 
 
 class Supervisor:
-    """Runs the processes of one cluster. A process that exits is reported, and not restarted."""
+    """Runs the processes of one cluster. A process that exits is reported, and restarted only if a call crashed it."""
 
     def __init__(
         self,
@@ -104,6 +106,8 @@ class Supervisor:
         self._output = MergedOutput(0)
         self._replica_exited = asyncio.Event()
         self._relays: set[asyncio.Task[None]] = set()
+        self._crashed_calls = CrashedCalls()
+        self._restarts: dict[str, asyncio.Task[Child]] = {}
 
     @property
     def _quorums(self) -> Quorums:
@@ -133,9 +137,10 @@ class Supervisor:
                 work.result()  # the task ends only on failure
             return await self._end
         finally:
+            self._finish(FAILED)  # if nothing else has, so that no replica is restarted from now on
             work.cancel()
             stuck.cancel()
-            await asyncio.wait([work, stuck])
+            await asyncio.wait([work, stuck, *self._restarts.values()])
             await self._children.stop(first=self._gateway)  # the gateway needs the replicas to drain
             self._emit("stopped", "all processes have stopped")
 
@@ -192,7 +197,8 @@ class Supervisor:
     async def _start_replica(self, member: Member, title: str, metrics: list[str]) -> Child:
         command = LAB_COMMAND if self._is_laboratory else REPLICA_COMMAND
         arguments = [command, str(self._cluster.path / member.name), "--log-level", self._log_level, *metrics]
-        child = await self._children.start(title, [*arguments, "--relay-output"], self._replica_ended, output=PIPE)
+        when_ended = partial(self._restart_or_report, member, metrics)
+        child = await self._children.start(title, [*arguments, "--relay-output"], when_ended, output=PIPE)
         self._replicas[member.public_key] = child
         self._relays.add(relay := asyncio.create_task(self._pass_on_output(child)))
         relay.add_done_callback(self._relays.discard)
@@ -442,6 +448,14 @@ class Supervisor:
                 self._emit("view", f"view {view}: replica {primary} is the primary", view=view, primary=primary)
 
     # --------------------------------------------------------------------------------------------- endings
+
+    def _restart_or_report(self, member: Member, metrics: list[str], child: Child) -> None:
+        folder, code = self._cluster.path / member.name, child.process.returncode
+        if self._end.done() or not self._crashed_calls.needs_restart(folder, self._cluster.configuration, code):
+            self._replica_ended(child)
+            return
+        self._report_exit("replica-exited", child, " in a call; it is started again, to vote on dropping that call")
+        self._restarts[member.name] = asyncio.create_task(self._start_replica(member, child.name, metrics))
 
     def _replica_ended(self, child: Child) -> None:
         self._replica_exited.set()

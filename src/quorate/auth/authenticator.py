@@ -51,6 +51,7 @@ from quorate.messages.protocol import (
     Request,
     StatePieces,
     Status,
+    Stuck,
     ViewChange,
 )
 from quorate.messages.reads import Await, Read, ReadReply
@@ -119,6 +120,7 @@ def policy_of(configuration: ClusterConfiguration) -> dict[type, Scheme]:
         Prepare: voted,
         Commit: voted,
         Status: voted,
+        Stuck: Scheme.SIGNATURE,
         Reply: direct,
         Decided: direct,
         FetchBatches: direct,

@@ -77,7 +77,7 @@ GROUPS: Final = {
         "upgrade": _Command("quorate.cli.upgrade:upgrade", "Switch to staged classes, or finish a rolling upgrade."),
         "recover": _Command("quorate.cli.recover:recover", "Recover a replica that was compromised or lost its disk."),
         "repair": _Command("quorate.cli.repair:repair", "Show how replicas have diverged, and repair the cluster."),
-        "skip": _Command("quorate.cli.skip:skip", "Skip a batch of operations that crashes every replica."),
+        "skip": _Command("quorate.cli.skip:skip", "Skip an operation or a batch that stops every replica."),
         "reset-time": _Command("quorate.cli.reset_time:reset_time", "Set the cluster's time back to the clocks."),
     },
     "Run it with others": {

@@ -72,16 +72,15 @@ def parse_target(text: str) -> tuple[int, int]:
 def skip(directory: Path, number: tuple[int, int] | None, as_json: bool) -> None:
     """Skip the operation with this NUMBER, such as 1207.3, or a whole batch, such as 1207.
 
-    A poison operation stops every replica that executes it: it crashes Python, takes all memory, or never returns. It
-    is ordered, so each replica replays it after a restart. After three attempts a replica refuses to execute it, and
-    says so in its log and in `quorate status`. Each time that you restart it, it tries once more. This command lets the
-    replicas continue: skipped operations change nothing, and their clients get an error. To skip a single operation,
-    all replicas must run Quorate 0.5 or later.
+    A poison operation stops every replica that executes it: it crashes Python, takes all memory, or never returns. With
+    call_cpu_ms set, replicas drop it by themselves once all of them are stuck on it. Use this command if the setting is
+    off, or a replica is down or lies; `quorate status` prints it. Skipped operations change nothing, and their clients
+    get an error. To skip a single operation, all replicas must run Quorate 0.5 or later.
 
     DIRECTORY is the folder of a whole cluster, or of one replica. Where each replica has a machine of its own, do this
-    at every machine. A replica that refuses the batch continues within a minute; restart one that still executes it. If
-    that replica finishes the batch after all, the batch is rolled back and skipped. Without NUMBER nothing is changed,
-    and the failing batches are listed.
+    at every machine, with the same NUMBER. Replicas interrupt the operation, roll it back, and continue within a
+    minute. Restart one that is in C code which ignores signals. Without NUMBER nothing is changed, and the failing
+    operations are listed.
 
     A batch that enough replicas have executed is not skipped: clients may know its results. If only one replica fails
     on a batch, that replica fetches the state of the others.
@@ -114,7 +113,8 @@ def skip_at(places: list[Place], number: int, position: int, as_json: bool) -> N
     say(f"{kind} {label(number, position)} is skipped at {', '.join(place.folder.name for place in places)}")
     for place in waiting:
         pid = (place.folder / LOCK_FILE).read_text(encoding="ascii").strip()
-        say(f"{place.folder.name} still executes it: kill -9 {pid}, then {own_name()} replica {place.folder}")
+        remedy = f"kill -9 {pid}, then {own_name()} replica {place.folder}"
+        say(f"if in a few seconds {place.folder.name} still executes it: {remedy}")
     if len(places) < count_replicas(places):
         say("do the same at the machines of the other replicas")
 

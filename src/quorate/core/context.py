@@ -231,16 +231,21 @@ class Core:
         """MEMBER-4: the sequence number of the checkpoint that a membership change is waiting for.
 
         This is the configuration's final checkpoint, or the one from which joining replicas learn of the change, or the
-        first checkpoint of a new configuration, as no earlier one is certified by its replicas.
+        first checkpoint of a new configuration, as no earlier one is certified by its replicas. A dropped
+        operation also needs the checkpoint after it (STUCK-6).
         """
         change, interval = self.tables.members.change, self.settings.checkpoint_interval
+        first, after_drop = (
+            self.succession.first.sequence_number,
+            self.guard.dropped_at + -self.guard.dropped_at % interval,
+        )
         if change is not None:
-            return change.border or change.since + -change.since % interval
-        return self.succession.first.sequence_number and self.succession.first.sequence_number + interval
+            return change.border or max(change.since + -change.since % interval, after_drop)
+        return max(first and first + interval, after_drop)
 
     @property
     def is_changing_members(self) -> bool:
-        """Whether a membership change is in progress. The native core leaves everything to Python meanwhile."""
+        """Whether a membership change or STUCK-6 is in progress. The native core leaves everything to Python then."""
         return self.log.border is not None or self.needed_checkpoint > self.last_executed
 
     @property

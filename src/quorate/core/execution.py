@@ -18,7 +18,7 @@ from typing import Final
 from quorate import features
 from quorate.contract.budget import UNITS_PER_WORK_MS, Budget
 from quorate.contract.nesting import equal_nesting
-from quorate.core import checkpoints, epochs, guard, reconfiguration
+from quorate.core import checkpoints, epochs, guard, reconfiguration, stuck
 from quorate.core.context import Core
 from quorate.core.disk_table import DiskReport
 from quorate.core.effects import CloseLinks
@@ -34,7 +34,7 @@ from quorate.core.tables import ReplicatedTables, Results, Verdict
 from quorate.errors import InvariantViolation, require
 from quorate.messages.access import Grant
 from quorate.messages.protocol import Outcome, Request
-from quorate.messages.skips import NOWHERE, Skip
+from quorate.messages.skips import NOWHERE, Skip, StuckRecord
 
 NEVER: Final = 2**63 - 1
 
@@ -164,10 +164,12 @@ def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
 
 
 def raise_if_skipped(core: Core, sequence_number: int, digest: bytes, before: Skip = False) -> None:
-    """GUARD-4: raise OwnTrouble if an operator skipped the batch while it was running.
+    """GUARD-4: raise OwnTrouble if an operator skipped the batch while it was running, or if it was interrupted.
 
     It must be undone before any reply, because a replay would skip it, as do replicas killed during it.
     """
+    if (interruption := core.guard.interruption) is not None and interruption.sequence_number == sequence_number:
+        raise guard.OwnTrouble(interruption.cause)
     if core.guard.attempts.is_skipped(sequence_number, digest) != before:
         raise guard.OwnTrouble("an operator had it skipped while it ran, so it is undone")
 
@@ -181,9 +183,19 @@ def stop_at(core: Core, sequence_number: int, batch: OpenBatch, reason: str) -> 
 
 
 def give_up(core: Core, sequence_number: int, batch: OpenBatch, error: Exception) -> None:
-    """GUARD-2: roll back a batch that the service could not execute, and schedule a retry."""
+    """GUARD-2: roll back a batch that the service could not execute, and retry it later or after a vote (STUCK-1)."""
+    running, interruption = core.guard.attempts.position, core.guard.interruption
+    position, cause, is_stuck = running[0], "it ran out of memory", isinstance(error.__cause__, MemoryError)
+    if interruption is not None and interruption.sequence_number == sequence_number:
+        _, position, cause, is_stuck = interruption
+    running[0] = position
     core.guard.attempts.end(False)
-    guard.postpone_batch(core, sequence_number, batch.digest, error)
+    running[0], core.guard.interruption = NOWHERE, None
+    if is_stuck and stuck.report(core, StuckRecord(sequence_number, batch.digest, position, cause)):
+        core.guard.batch = None
+        guard.may_execute(core, sequence_number, batch.digest)  # blocks the batch, and logs why
+    else:
+        guard.postpone_batch(core, sequence_number, batch.digest, error, position)
     go_back(core)
 
 
@@ -193,6 +205,8 @@ def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
     core.guard.is_skipping, core.guard.dropped = (skip, ()) if isinstance(skip, bool) else (False, skip)
     if core.guard.is_skipping:
         core.note("batch-skipped", sequence_number=sequence_number, digest=batch.digest)
+    if core.guard.dropped and core.settings.call_cpu_ms:
+        core.guard.dropped_at = sequence_number
     core.replay.begin(sequence_number, core.tables.state_format)
     try:
         with equal_nesting():

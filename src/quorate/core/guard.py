@@ -33,7 +33,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 from quorate.contract.error_origin import raising_module
 from quorate.core.ports import Context
 from quorate.errors import InvariantViolation, NotReady
-from quorate.messages.skips import NOWHERE, TICK, Skip
+from quorate.messages.skips import NOWHERE, TICK, Skip, Stance, StuckRecord, covers, label
 from quorate.messages.tree import Path
 
 if TYPE_CHECKING:
@@ -62,6 +62,16 @@ class Attempts(Protocol):
 
     position: memoryview
     """One integer: the position of the running operation, or NOWHERE. It stays set if that raises OwnTrouble."""
+    stuck: tuple[StuckRecord, ...]
+    """The operations that this replica could not finish, oldest first (STUCK-1)."""
+    stable: int
+    """A stable checkpoint. No batch up to it is executed again."""
+
+    def keep_stuck(self, records: tuple[StuckRecord, ...]) -> bool:
+        """Replace `stuck` durably, and skip the dropped operations from now on. Return False if the disk fails."""
+
+    def is_replay(self, sequence_number: int) -> bool:
+        """Whether this replica may have finished a batch of this number before, in any process (STUCK-2)."""
 
     def begin(self, sequence_number: int, digest: bytes) -> None:
         """Record that a batch is starting."""
@@ -70,7 +80,7 @@ class Attempts(Protocol):
         """Record that the batch ended without a crash, and whether it was executed."""
 
     def objection(self, sequence_number: int, digest: bytes) -> str | None:
-        """Return the reason to refuse a batch that crashed the process too often and is not skipped, or None."""
+        """Return the reason to refuse a batch that has a `waiting_record` or crashed the process too often."""
 
     def deadly(self, sequence_number: int) -> bytes | None:
         """Return this batch's digest if it has crashed the process too often."""
@@ -90,6 +100,16 @@ class NoAttempts:
 
     def __init__(self) -> None:
         self.position = memoryview(array("q", [NOWHERE]))
+        self.stuck: tuple[StuckRecord, ...] = ()
+        self.stable = 0
+
+    def keep_stuck(self, records: tuple[StuckRecord, ...]) -> bool:
+        """Return False: nothing is recorded."""
+        return False
+
+    def is_replay(self, sequence_number: int) -> bool:
+        """Return True: without records, any batch may have been finished before."""
+        return True
 
     def begin(self, sequence_number: int, digest: bytes) -> None:
         """Do nothing."""
@@ -137,6 +157,27 @@ class Failure(NamedTuple):
     pause: int
 
 
+class Interruption(NamedTuple):
+    """An operation that the runtime has interrupted. Its batch is undone even if the service catches the exception."""
+
+    sequence_number: int
+    position: int
+    cause: str
+    is_stuck: bool
+    """Whether it exceeded the limit. Otherwise the cause is a skip or a shutdown."""
+
+
+class Poll:
+    """The running vote on the operation that blocks this replica, which votes RUN at *deadline* (STUCK-3)."""
+
+    def __init__(self, operation: tuple[int, bytes, int], deadline: int) -> None:
+        self.operation: Final = operation
+        self.deadline: Final = deadline
+        self.heard: Final[dict[Stance, dict[int, bytes]]] = {stance: {} for stance in Stance}
+        """The signed frames, by stance and sender."""
+        self.resend_at = 0
+
+
 class Guard:
     """A replica's record of service failures."""
 
@@ -148,6 +189,10 @@ class Guard:
         """The positions of the operations that are left out of the batch that is being executed."""
         self.first_position = 0
         """The position of the first operation of the request that is being executed."""
+        self.dropped_at = 0
+        """The last batch that was executed without one of its operations (STUCK-6)."""
+        self.interruption: Interruption | None = None
+        self.poll: Poll | None = None
         self.batch: Failure | None = None
         """The failure that blocks the next batch."""
         self.checkpoint: Failure | None = None
@@ -156,6 +201,15 @@ class Guard:
         """The checkpoint that the service still has to freeze. Nothing is executed until it does."""
         self.tick_rests_until = 0
         """Earliest time at which the primary orders another tick after one raised and left its deadline overdue."""
+
+
+def waiting_record(attempts: Attempts, sequence_number: int, digest: bytes) -> StuckRecord | None:
+    """STUCK-1: return the record that blocks this batch until the vote ends or an operator skips the operation."""
+    for record in attempts.stuck:
+        is_open = not record.is_final and record[:2] == (sequence_number, digest)
+        if is_open and not covers(attempts.is_skipped(sequence_number, digest), record.position):
+            return record
+    return None
 
 
 def complaint(core: Core) -> str | None:
@@ -176,6 +230,9 @@ def stops_execution(core: Core) -> bool:
     _foresee(core)
     is_last = core.checkpoints.is_late or core.guard.unfrozen is not None
     batch = core.guard.batch
+    is_stuck = batch is not None and waiting_record(core.guard.attempts, batch.sequence_number, batch.digest)
+    if is_stuck and core.log.decided_digest(core.last_executed + 1) is None:
+        batch = None  # the vote needs a decided batch, and that may need a view change
     return complaint(core) is not None and (
         is_last or (batch is not None and batch.sequence_number > core.last_executed)
     )
@@ -191,6 +248,8 @@ def _foresee(core: Core) -> None:
 
 def raise_own_trouble(error: Exception) -> None:
     """GUARD-2: raise OwnTrouble if the error may be local to this replica."""
+    if isinstance(error, OwnTrouble):
+        raise error
     is_full = isinstance(error, OSError) and error.errno in FULL and _is_of_system(error)
     if is_full or isinstance(error, MemoryError | NotReady):
         raise OwnTrouble(f"{type(error).__name__}: {error}".removesuffix(": ")) from error
@@ -254,12 +313,13 @@ def may_execute(core: Core, sequence_number: int, digest: bytes) -> bool:
     return False
 
 
-def postpone_batch(core: Core, sequence_number: int, digest: bytes, error: Exception) -> None:
+def postpone_batch(core: Core, sequence_number: int, digest: bytes, error: Exception, position: int = NOWHERE) -> None:
     """GUARD-2: try the batch again later."""
     present = core.guard.batch
     is_known = present is not None and present[:2] == (sequence_number, digest)
     pause = min(2 * present.pause, LAST_PAUSE) if present is not None and is_known else FIRST_PAUSE
-    remedy = f"if it fails at all replicas, have it skipped with `quorate skip DIR {sequence_number}`"
+    name = label(sequence_number, position if core.settings.call_cpu_ms else NOWHERE)  # else a peer may be too old
+    remedy = f"if it fails at all replicas, have it skipped with `quorate skip DIR {name}`"
     if isinstance(error.__cause__, NotReady):  # the batch is not at fault, and clients may know its results
         remedy = "mend that, and nothing is lost"
     reason = f"the service cannot execute batch {sequence_number} at this replica: {error}. It is tried again; {remedy}"

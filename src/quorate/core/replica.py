@@ -28,6 +28,7 @@ from quorate.core import (
     scrub,
     session_keys,
     state_transfer,
+    stuck,
     view_change,
 )
 from quorate.core.context import Core
@@ -59,6 +60,7 @@ _ALWAYS: Final[dict[type, Handler]] = {
     protocol.NewConfiguration: reconfiguration.on_new_configuration,
     protocol.FetchBackup: newcomers.on_fetch_backup,
     protocol.FetchLog: newcomers.on_fetch_log,
+    protocol.Stuck: stuck.on_stuck,
     protocol.Request: normal_case.on_request,
     Read: reads.on_read,
     Await: awaits.on_await,
@@ -292,6 +294,8 @@ def take_part(core: Core) -> None:
     session_keys.settle(core)
     reconsider_parked(core)
     conclude(core)
+    while stuck.settle(core):
+        conclude(core)
     timers.restate(core)
     reason = timers.expired(core)
     if reason is None and epochs.who_is_kept_out(core) is not None:

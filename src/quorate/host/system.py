@@ -46,6 +46,14 @@ def sync_file(descriptor: int) -> None:
     os.fsync(descriptor)
 
 
+def boot_id() -> bytes | None:
+    """Return 16 bytes that change at each boot of this machine, or None if the system has none."""
+    try:
+        return bytes.fromhex(Path("/proc/sys/kernel/random/boot_id").read_text("ascii").replace("-", ""))
+    except (OSError, ValueError):
+        return None
+
+
 def lock_file(descriptor: int) -> None:
     """Wait for an exclusive lock, which lasts until the file is closed."""
     fcntl.flock(descriptor, fcntl.LOCK_EX)

@@ -22,6 +22,7 @@ from quorate.messages.fields import Natural as Natural
 from quorate.messages.fields import ReplicaId as ReplicaId
 from quorate.messages.proofs import ForProofs
 from quorate.messages.reads import Await, Read, ReadReply
+from quorate.messages.skips import TICK, Stance
 
 SEPARATE_BYTES: Final = 1024
 """Requests with a larger frame are transmitted separately from their PRE-PREPARE (SEP-1)."""
@@ -288,6 +289,17 @@ class NewConfiguration(Struct, frozen=True, array_like=True, forbid_unknown_fiel
     epoch: Natural
 
 
+class Stuck(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=31):
+    """STUCK: the sender's stance on the operation at `position` of a batch. Only `Stance.STUCK` is answered.
+    Signed, so that a quorum of votes convinces every replica."""
+
+    sequence_number: Natural
+    digest: Digest
+    position: Annotated[int, Meta(ge=TICK, lt=2**32)]
+    stance: Stance
+    replica: ReplicaId
+
+
 FromReplica = (
     PrePrepare
     | Prepare
@@ -305,6 +317,7 @@ FromReplica = (
     | StatePieces
     | NewKey
     | NewConfiguration
+    | Stuck
     | BackupPieces
     | LogEntries
     | ReadReply

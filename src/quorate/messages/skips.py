@@ -1,11 +1,12 @@
-"""What is left out of a batch, by an operator (GUARD-4) or by the replicas' vote.
+"""What is left out of a batch, by an operator (GUARD-4) or by the replicas' vote (STUCK-4).
 
 An operation's *position* is its index among all operations of the batch's requests, from 0.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from enum import IntEnum
+from typing import Final, NamedTuple
 
 TICK: Final = -1
 """The position of the service's tick, which runs before the operations."""
@@ -14,6 +15,50 @@ NOWHERE: Final = -2
 
 Skip = bool | tuple[int, ...]
 """False for nothing, True for the whole batch, or the sorted positions of single operations."""
+
+
+class Stance(IntEnum):
+    """What a replica says about an operation: that it is stuck, or its vote."""
+
+    STUCK = 0
+    DROP = 1
+    RUN = 2
+
+
+class StuckRecord(NamedTuple):
+    """A replica's durable record of an operation that it could not finish (STUCK-1)."""
+
+    sequence_number: int
+    digest: bytes
+    position: int
+    cause: str
+    stance: Stance = Stance.STUCK
+    """This replica's stance, or the outcome once there is a certificate."""
+    certificate: tuple[bytes, ...] = ()
+    """The frames of a quorum of equal votes."""
+
+    @property
+    def is_final(self) -> bool:
+        """Whether the vote has ended."""
+        return bool(self.certificate)
+
+    @property
+    def operation(self) -> tuple[int, bytes, int]:
+        """The operation's identity."""
+        return self.sequence_number, self.digest, self.position
+
+    @property
+    def is_dropped(self) -> bool:
+        """Whether a quorum has voted to drop the operation."""
+        return self.is_final and self.stance is Stance.DROP
+
+    def describe(self) -> str:
+        """Explain to an operator why the replica waits."""
+        name = label(self.sequence_number, self.position)
+        return (
+            f"operation {name} is stuck: {self.cause}. It is dropped once all replicas are stuck on it, so start those "
+            f"that are down. If that does not help and none has finished it, run `quorate skip DIR {name}`"
+        )
 
 
 def covers(skip: Skip, position: int) -> bool:

@@ -15,9 +15,11 @@ from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder, load_replica
 from quorate.host import system
 from quorate.host.manual import MANUAL
+from quorate.messages.skips import NOWHERE, label
 from quorate.monitor.disks import is_nearly_full
 from quorate.monitor.doctor import Finding, HangingDisk
 from quorate.monitor.processes import why_stuck
+from quorate.runtime.disk.attempts import read_notes
 from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings, owner_of, storage_of
 from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.divergence.slow_call import WAIT_FOR_INSTALL, SlowCall, read_slow_call
@@ -67,8 +69,22 @@ def _describe_stuck(call: SlowCall, pids: dict[int, int], directory: Path, confi
         return f"{said}; {WAIT_FOR_INSTALL}"
     if number and _was_executed(number, pids, directory, configuration):
         return f"{said}. Its batch was executed before, so do not skip it: wait, or {kill} and start again"
-    skip = f"`quorate skip {shlex.quote(str(directory))} {number}`, " if number else ""
-    return f"{said}. If it never does: {skip}{kill}, correct the code, and start again"
+    if not number:
+        return f"{said}. If it never does: {kill}, correct the code, and start again"
+    limit = configuration.settings.call_cpu_ms  # without one, some replicas may be too old to skip a single operation
+    position = _position(directory / configuration.name_of(min(pids)), configuration, number) if limit else NOWHERE
+    skip = f"`quorate skip {shlex.quote(str(directory))} {label(number, position)}`"
+    unless = f"If they do not drop it after {limit / 1000:g} s of CPU time" if limit else "If it never does"
+    return f"{said}. {unless}: {skip}. If it still runs then: {kill}, and start again"
+
+
+def _position(folder: Path, configuration: ClusterConfiguration, number: int) -> int:
+    """Return the position of the operation of batch *number* that a replica is executing, or NOWHERE."""
+    with suppress(ConfigurationError):
+        suspect = read_notes(folder, configuration.incarnation).suspect
+        if suspect is not None and suspect.batch.sequence_number == number:
+            return suspect.position
+    return NOWHERE
 
 
 def _was_executed(number: int, stuck: Iterable[int], directory: Path, configuration: ClusterConfiguration) -> bool:

@@ -107,11 +107,12 @@ class Assembly:
         self.half: Final = greet(secrets.token_bytes(HALF_BYTES)) if names_halves(configuration) else NO_HALF
         """KEY-5: this run's random contribution to the keys of its MACs to clients."""
         self.telemetry: Final = Telemetry(folder.replica_id, clock.now, lambda: _standing(self.replica))
-        attempts = Executing(folder.path, configuration.incarnation)  # GUARD-4
+        attempts = self.attempts = Executing(folder.path, configuration.incarnation)  # GUARD-4
         calls = attach_call_log(found.service, configuration.service, configuration.settings.window)
         self.service: Final = WatchedService(found.service, self.telemetry, attempts.words, calls)
         self.replica: Replica = self._replica(attempts, fittings.tracing, ended)
         self.results: Final = self._note_results(calls)
+        attempts.resume(self.replica.core)
         self.recorder: Final = Recorder(folder, self.replica, found.service)
         self.switchboard: Final = switchboard_if_compiled()
         roster = self.roster = Roster(None if self.switchboard is None else self.switchboard.route)

@@ -33,6 +33,7 @@ from quorate.runtime.divergence.slow_call import write_slow_call
 from quorate.runtime.hand_over import hand_over
 from quorate.runtime.health.disk_probe import HANGS_SECONDS
 from quorate.runtime.health.first_start import warn_if_late
+from quorate.runtime.interrupts import Interrupts
 from quorate.runtime.leaving import leave
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
 from quorate.runtime.listening import address_to_bind
@@ -178,14 +179,15 @@ async def _work(
     moved: asyncio.Future[ClusterConfiguration] = asyncio.get_running_loop().create_future()
     assembly.driver.when_moved = moved.set_result
     identity, listener, dialers = await _connect(assembly)
+    interrupts = Interrupts(assembly.replica.core, assembly.service, assembly.attempts)
     slow_calls = SlowCalls(assembly.service, assembly.telemetry, partial(write_slow_call, assembly.folder.path))
     tasks: list[asyncio.Future[None]] = []
     try:
         _note_start(assembly, end)
-        write_slow_call(assembly.folder.path, None)  # in a container, a killed process had the same pid
-        slow_calls.start()
         assembly.node.start()
         Stopping(assembly.replica, assembly.node, assembly.roster, end).take_signals()
+        interrupts.start()
+        slow_calls.start(interrupts.interval, interrupts.look)
         files = _watch_storage(assembly)
         tasks.append(watching := asyncio.create_task(files.run()))
         if is_first:
@@ -207,6 +209,7 @@ async def _work(
         for task in tasks:
             task.cancel()
         slow_calls.stop()
+        interrupts.stop()
         assembly.disk_probe.stop()
         assembly.node.stop()
         await _disconnect(listener, dialers, waits=end.done() or not moved.done())

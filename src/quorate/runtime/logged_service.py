@@ -25,7 +25,7 @@ from quorate.objects.surroundings import current_surroundings
 from quorate.runtime.disk.attempts import note_operation, show_operation
 from quorate.runtime.divergence.reports import title_of
 from quorate.runtime.divergence.slow_call import WAIT_FOR_INSTALL, SlowCall
-from quorate.runtime.service_exits import WithoutExits, raise_as_exception
+from quorate.runtime.service_exits import Interrupted, WithoutExits, raise_as_exception
 from quorate.runtime.telemetry import Telemetry
 
 P = ParamSpec("P")
@@ -36,11 +36,8 @@ _OTHERS: Final = ("others", "others", "0")
 SLOW_SECONDS: Final = 5.0
 """Duration after which a running call is logged. It is logged again at doubling intervals, up to a minute."""
 _REPEAT_SECONDS: Final = 60.0
-_LOOK_SECONDS: Final = 1.0
-_ENDLESS: Final = (
-    "the replica does nothing else until the service returns; if it never does: `quorate skip DIR NUMBER` with this "
-    "sequence number, then `kill -9` this process and start the replica again"
-)
+LOOK_SECONDS: Final = 1.0
+_ENDLESS: Final = "the replica does nothing else until the call ends; if it never does, `quorate status` has the remedy"
 
 
 class Call(NamedTuple):
@@ -135,6 +132,8 @@ class WatchedService(WithoutExits):
         self._telemetry = telemetry
         self._counts: Counter[tuple[str, str, str]] = Counter()
         self._present: Call | None = None
+        self.interrupted: Call | None = None
+        """The last query that was interrupted. Its result is void, even if it has caught the exception."""
         self.execute = self.execution.execute
         self.fetch = _ignoring_errors(self.fetch)  # a peer that asks must not end this replica
         self.release = _ignoring_errors(self.release)  # a failure costs only memory
@@ -149,7 +148,10 @@ class WatchedService(WithoutExits):
         def watched(*arguments: P.args, **named: P.kwargs) -> R:
             self._present = call = Call(name, arguments)
             try:
-                return method(*arguments, **named)
+                result = method(*arguments, **named)
+                if self.interrupted is call:
+                    raise Interrupted("the query was interrupted")
+                return result
             except BaseException as error:
                 self._tell(error, call)
                 raise_as_exception(error)
@@ -210,22 +212,23 @@ class SlowCalls:
         self._service = service
         self._telemetry = telemetry
         self._end = Event()
-        self._thread = Thread(target=self._run, name="slow-calls", daemon=True)
         self._seen: Call | Present | None = None
         self._since = 0.0
         self._due = SLOW_SECONDS
         """Duration of the current call at which to log next, in seconds."""
 
-    def start(self) -> None:
-        """Start the watchdog thread."""
-        self._thread.start()
+    def start(self, interval: float = LOOK_SECONDS, interrupt: Callable[[], None] = lambda: None) -> None:
+        """Start the watchdog thread, which also calls *interrupt* every *interval* seconds."""
+        self._publish(None)  # in a container, a killed process had the same pid
+        Thread(target=self._run, args=(interval, interrupt), name="slow-calls", daemon=True).start()
 
     def stop(self) -> None:
         """Stop the watchdog thread."""
         self._end.set()
 
-    def _run(self) -> None:
-        while not self._end.wait(_LOOK_SECONDS):
+    def _run(self, interval: float, interrupt: Callable[[], None]) -> None:
+        while not self._end.wait(interval):
+            interrupt()
             self.look(time.monotonic())
 
     def look(self, now: float) -> None:
@@ -234,7 +237,7 @@ class SlowCalls:
         slow = None
         if present is None or present is not self._seen:
             self._seen, self._since, self._due = present, now, SLOW_SECONDS
-        else:
+        elif now - self._since >= LOOK_SECONDS:
             call = present if isinstance(present, Call) else Call("execute", present)
             slow = _describe_running(call)
             if (lasted := now - self._since) >= self._due:

@@ -23,6 +23,7 @@ from quorate.messages.protocol import (
     PrePrepare,
     Reply,
     Request,
+    Stuck,
     ViewChange,
 )
 from quorate.messages.reads import Await, Read, ReadReply
@@ -31,7 +32,7 @@ from quorate.messages.report import Refused
 from quorate.proofs.observations import is_from_sender
 from quorate.runtime.ports import Link, Peer
 
-FORWARDABLE: Final = (PrePrepare, ViewChange, Checkpoint, NewView, NewKey)
+FORWARDABLE: Final = (PrePrepare, ViewChange, Checkpoint, NewView, NewKey, Stuck)
 """The messages that a replica may pass on for another one, whose authentication they carry. Retransmission by any
 peer needs that."""
 _OF_CLIENTS: Final = frozenset({Inspect, FetchBackup, FetchLog, Read, Await, Attest, FetchEvidence, Complaint})

@@ -12,6 +12,7 @@ from typing import ParamSpec, TypeVar
 
 from quorate.contract.error_origin import raising_module
 from quorate.contract.hooks import ServiceWrapper
+from quorate.core.guard import OwnTrouble
 from quorate.core.ports import Service
 from quorate.errors import QuorateError
 from quorate.runtime.crashes import is_panic
@@ -24,8 +25,14 @@ class ServiceExit(QuorateError):
     """A service raised a `BaseException` that is not an `Exception`."""
 
 
+class Interrupted(BaseException):
+    """Raised in a call that must end (`runtime.interrupts`). It is local to this replica, and never a result."""
+
+
 def raise_as_exception(error: BaseException) -> None:
-    """Convert a service *error* that is not an `Exception` into ServiceExit."""
+    """Convert a service *error* that is not an `Exception` into ServiceExit, or an interrupt into OwnTrouble."""
+    if isinstance(error, Interrupted):
+        raise OwnTrouble(str(error)) from None
     if not isinstance(error, Exception) and not is_panic(error):
         raise ServiceExit(f"{type(error).__name__}: {error}".removesuffix(": ")) from error
 

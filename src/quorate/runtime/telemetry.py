@@ -20,7 +20,16 @@ Fields = Mapping[str, object]
 _NAME: Final = "quorate"
 _REPEAT_US: Final = 10_000_000
 _KINDS_MAX: Final = 512
-TRACED_AS_WARNING: Final = frozenset({"state-diverged", "execution-stopped", "checkpoint-failed", "batch-skipped"})
+TRACED_AS_WARNING: Final = frozenset(
+    {
+        "state-diverged",
+        "execution-stopped",
+        "checkpoint-failed",
+        "batch-skipped",
+        "operation-dropped",
+        "operation-resumed",
+    }
+)
 """Core events that are logged as warnings."""
 
 

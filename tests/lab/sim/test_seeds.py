@@ -62,6 +62,7 @@ def test_fresh_seeds(turn: int) -> None:
 def test_at_least_half_of_all_worlds_have_the_default_settings(world_of) -> None:
     """Those of a new cluster with one or several owners, or of one that was upgraded."""
     usual = Settings(early_proposals=True), Settings(early_proposals=True, multi_party=True), Settings()
+    usual += (Settings(early_proposals=True, call_cpu_ms=10), Settings(call_cpu_ms=10))  # simulated calls take no time
     assert sum(world_of(seed).plan(seed).settings in usual for seed in range(2000)) >= 1000
 
 

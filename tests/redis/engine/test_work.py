@@ -519,7 +519,8 @@ def test_the_files_of_an_older_cluster_name_the_setting_only_if_it_was_changed(s
     older = msgspec.json.encode(configuration).partition(b',"chain":')[0].replace(b',"multi_party":false', b"") + b"}"
     for default in (b',"operation_work_ms":1000', b',"checkpoint_bytes":33554432', b',"early_proposals":false'):
         older = older.replace(default, b"")
-    assert configuration.as_json() == older.replace(b',"once_bytes_per_client_max":1073741824', b"")
+    older = older.replace(b',"once_bytes_per_client_max":1073741824', b"")
+    assert configuration.as_json() == older.replace(b',"call_cpu_ms":0', b"")
 
 
 def test_a_query_that_needs_much_work_is_ordered(subject):

@@ -75,6 +75,8 @@ class Variants:
         match place.kind:
             case inspect.BoolType():
                 return [not value]
+            case inspect.EnumType(cls=members):
+                return list(members)
             case inspect.IntType(ge=int(least), le=most, lt=above):
                 most = most or (above or 1) - 1
                 return [least, least + 1, most - 1, most, max(least, value - 1), min(most, value + 1)]

@@ -316,6 +316,7 @@ class ChangingWorld(World):
         rules = self.rules if strategies is None else Rules(lambda replica: False)
         honest = rules.start(configuration, node.service, node.authenticator, records, lost, entropy, predecessor)
         self.honest[address] = honest
+        self._stuck_calls.attach(node, honest.core, is_restart=predecessor is None)
         if strategies is None:
             honest.core.replay = node.replay(configuration.settings.window)
             return honest

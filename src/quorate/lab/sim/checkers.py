@@ -8,8 +8,9 @@ What traitors claim is ignored.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Mapping
 from traceback import format_exception
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from quorate.contract.headroom import NO_LIMIT
@@ -29,6 +30,7 @@ from quorate.messages.fields import REPLICAS_MAX
 from quorate.messages.protocol import Checkpoint, Message, ViewChange
 from quorate.messages.reads import ReadReply
 from quorate.messages.records import Record
+from quorate.messages.skips import Skip
 
 
 class Verdict(NamedTuple):
@@ -76,8 +78,8 @@ Details = dict[str, Any]
 class Judge:
     """Checks the behaviour of correct nodes, and collects violations in `verdicts`."""
 
-    skipped: Collection[int] = ()
-    """The batches that the operator has all replicas skip."""
+    skipped: Mapping[int, Skip] = MappingProxyType({})
+    """What all replicas leave out, by sequence number."""
     may_reset_time = False
     timeliness: Timeliness | None = None
     final_digest: bytes | None = None

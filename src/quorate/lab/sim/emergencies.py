@@ -37,7 +37,7 @@ def schedule_emergencies(world: Environment, cluster: Cluster, judge: Judge) -> 
     Each reset request is sent only once, and so may be lost.
     """
     plan = world.plan
-    judge.skipped, judge.may_reset_time = plan.skipped, bool(plan.time_resets)
+    judge.skipped, judge.may_reset_time = dict.fromkeys(plan.skipped, True), bool(plan.time_resets)
     for index, at in enumerate(plan.time_resets):
         administrator = ClientAuthenticator(cluster.client_keys[0], cluster.configuration)
         timestamp = FIRST_TIMESTAMP + index * BETWEEN_CHANGES

@@ -59,6 +59,7 @@ from quorate.lab.sim.plots import (
 from quorate.lab.sim.reads import with_reads
 from quorate.lab.sim.rot import draw_rots
 from quorate.lab.sim.space import draw_rooms
+from quorate.lab.sim.stuck_calls import with_stuck_calls
 from quorate.lab.sim.switches import EARLY_SHARE, SMALL_BUDGET_SHARE, with_early_proposals, with_small_budgets
 from quorate.lab.sites import SHAPES
 
@@ -100,6 +101,8 @@ class Profile(NamedTuple):
     """Whether the operator skips batches and resets the agreed time."""
     multi_party: bool = False
     """Whether keys have owners, which change, and the administrator issues permits."""
+    stuck: bool = False
+    """Whether some operations exceed `call_cpu_ms`."""
 
 
 PROFILES: Final[dict[str, Profile]] = {
@@ -243,6 +246,17 @@ PROFILES["organisations"] = PROFILES["access"]._replace(
     purpose="as `access`, with multi_party: keys change their owners, and get permits",
     multi_party=True,
 )
+PROFILES["stuck"] = Profile(
+    "operations exceed call_cpu_ms at some or all replicas; f lie about that, and others crash or lose power",
+    ("room", "room", "rough"),
+    ("crash", "pause", "cut"),
+    traitors=True,
+    odd_disks=True,
+    stuck=True,
+)
+PROFILES["stuck-members"] = PROFILES["members"]._replace(
+    purpose="as `stuck`, while members change", stuck=True, needs_own_settings=False
+)
 TIMEOUTS: Final = {"country": 400, "globe": 2000, "busy": 1000, "satellite": 2000} | dict.fromkeys(SHAPES, 1000)
 """View-change timeouts for high-latency networks, in milliseconds."""
 MIXED: Final = "mixed"
@@ -255,7 +269,7 @@ _MIXED: Final = sorted(
     name
     for name, known in PROFILES.items()
     if not (known.access or known.takeovers or known.rot or known.service or known.plot or known.strategies)
-    and not known.changes
+    and not (known.changes or known.stuck)
     and known.networks != tuple(SHAPES)
 )
 _IMPROVISED: Final = sorted(name for name, known in PROFILES.items() if known.strategies == IMPROVISED)
@@ -299,13 +313,18 @@ def draw_plan(
             plan = with_small_budgets(plan, budgets)
     if defaults:
         plan, reads = default_settings.with_default_settings(plan, apart), reads is not False
-    if known.multi_party:
-        plan = replace(plan, settings=replace(plan.settings, multi_party=True))
+    plan = _with_needed_settings(plan, known, world)
     if is_early:
         plan = with_early_proposals(plan, early)
     if known.plot is not None:
         return with_reads(plan, random, bool(reads), may_lie=False)
     return with_reads(plan, Random(f"{world} reads"), reads, not strategies)
+
+
+def _with_needed_settings(plan: Plan, profile: Profile, world: str) -> Plan:
+    if profile.multi_party:
+        plan = replace(plan, settings=replace(plan.settings, multi_party=True))
+    return with_stuck_calls(plan, Random(f"{world} stuck")) if profile.stuck else plan
 
 
 def _with_extras(plan: Plan, profile: Profile, world: str, strategies: tuple[str, ...]) -> Plan:

@@ -34,7 +34,9 @@ def check_restore(
     if (state := _stored_state(log, disk, service)) is None:
         return False
     numbers = range(log.stable + 1, judge.last_executed + 1)
-    batches = tuple(Ordered(judge.batches[judge.history[number]], number in judge.skipped) for number in numbers)
+    batches = tuple(
+        Ordered(judge.batches[judge.history[number]], judge.skipped.get(number, False)) for number in numbers
+    )
     name, checkpoints = f"a restore from checkpoint {log.stable}", set()
     try:
         executor = Executor(configuration_after(log.stable, log.configuration), service, state, lambda _: new_service())

@@ -35,6 +35,7 @@ from quorate.messages.protocol import (
     Request,
     StatePieces,
     Status,
+    Stuck,
     ViewChange,
 )
 from quorate.messages.reads import Answer, Await, Read, ReadReply
@@ -55,6 +56,7 @@ PAPER_NAMES: Final[dict[type, str]] = {
     FetchState: "FETCH",
     StatePieces: "DATA",
     NewKey: "NEW-KEY",
+    Stuck: "STUCK",
     NewConfiguration: "NEW-CONFIGURATION",
     Read: "READ",
     ReadReply: "READ-REPLY",

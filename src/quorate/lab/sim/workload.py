@@ -284,7 +284,8 @@ class ClientNode:
                     self._lose_attempt()
                     self._think()
                 case Completed():
-                    self._known.results.update(zip(self._known.ordered, outcome.results, strict=False))
+                    results = outcome.results[:-1] if outcome.is_aborted else outcome.results
+                    self._known.results.update(zip(self._known.ordered, results, strict=False))
                     self._drop_postponed()
                     self._complete()
                 case Failed():

@@ -63,6 +63,7 @@ from quorate.lab.sim.sample_operations import Samples, sampler_of
 from quorate.lab.sim.service_judge import ServiceJudge
 from quorate.lab.sim.signature_cache import CachingAuthenticator
 from quorate.lab.sim.stored import open_on
+from quorate.lab.sim.stuck_calls import StuckCalls
 from quorate.lab.sim.takeovers import MovingAdversary
 from quorate.lab.sim.timeliness import Timeliness
 from quorate.lab.sim.trace import NoteKind
@@ -160,6 +161,7 @@ class World:
         self.judge = self._make_judge()
         self.accusations = Accusations()
         self.network = Network(plan.network, plan.replicas + len(plan.clients), self._random)
+        self._stuck_calls = StuckCalls(self)
         self._losses = Losses()
         self.replicas = [self._replica_node(replica) for replica in range(plan.replicas)]
         self.clients = [self._client_node(at) for at in range(len(plan.clients))]
@@ -243,6 +245,7 @@ class World:
         self.judge.on_milestone = lambda kind: backups.offer(kind, self.now)
         self.begin()
         self.advance()
+        self._stuck_calls.finish()
         if not self.judge.verdicts:
             self.judge.check_histories()
             check_states(self.replicas, self.judge)
@@ -261,6 +264,7 @@ class World:
         """
         for node in self.replicas:
             node.behaviour = None
+        self._stuck_calls.close()
 
     def begin(self) -> None:
         """Start all processes, and schedule the plan's events."""
@@ -406,6 +410,7 @@ class World:
         node.authenticator = authenticator
         if strategies is None:
             replica = self.rules.start(configuration, node.service, authenticator, records, lost_votes, entropy)
+            self._stuck_calls.attach(node, replica.core)
             replica.core.replay = node.replay(configuration.settings.window)
             return self._configured(replica)
         return make_traitor(strategies, self._tools(node), lambda: self._honest(node, entropy))

@@ -19,6 +19,8 @@ counted anew. Its layout, in bytes, integers in little-endian order:
     408 256  the operation of SUSPECT
     664   8  the position of the operation that is being executed. Before release 0.5 the file ended here
     672   8  the position of the operation of SUSPECT
+    680   8  the highest batch that may have been executed before the machine's last boot, which DONE may not cover
+    688  16  the id of that boot
 """
 
 from __future__ import annotations
@@ -29,22 +31,29 @@ from pathlib import Path
 from struct import Struct
 from typing import Final, NamedTuple
 
+from quorate.core import stuck
+from quorate.core.context import Core
+from quorate.core.guard import waiting_record
 from quorate.errors import ConfigurationError
-from quorate.messages.skips import NOWHERE, Skip, covers
+from quorate.host import system
+from quorate.messages.skips import NOWHERE, Skip, StuckRecord, covers
 from quorate.runtime.disk.skipped import FILE as SKIPPED_FILE
 from quorate.runtime.disk.skipped import Batch, read_skipped
+from quorate.runtime.disk.stuck_file import read_stuck, write_stuck
 
 FILE: Final = "executing"
 DEATHS_MAX: Final = 3
 """Number of crashes in one batch after which it is refused. A batch takes milliseconds, so unrelated kills rarely hit
 the same one twice.
 """
+STUCK_DEATHS: Final = 2
+"""Number of crashes in one batch after which its operation is reported as stuck. One may be a kill of all replicas."""
 WARY: Final = 256
 """Number of batches after a crash for which tentative execution is disabled."""
 _MAGIC: Final = b"QUOREXE1"
 _POSITION: Final = Struct("q")
-_POSITION_AT, _LAST_POSITION_AT = 664, 672
-_EXTENSION: Final = 2 * _POSITION.pack(NOWHERE)
+_POSITION_AT, _LAST_POSITION_AT, _BEFORE_BOOT_AT, _BOOT_AT = 664, 672, 680, 688
+_EXTENSION: Final = 2 * _POSITION.pack(NOWHERE) + bytes(24)
 _SIZE: Final = _POSITION_AT + len(_EXTENSION)
 _BATCH: Final = Struct("<Q32s")
 _COUNT: Final = Struct("<Q")
@@ -105,6 +114,8 @@ class Executing:
         self._skipped_path = os.fspath(folder / SKIPPED_FILE)
         self._skipped_stamp = self._stamp()
         self._skipped = read_skipped(folder, incarnation)
+        self.stuck = read_stuck(folder, incarnation)
+        self.stable = 0
         self._map = _open(folder / FILE, bytes.fromhex(incarnation))
         self.position = memoryview(self._map)[_POSITION_AT:_LAST_POSITION_AT].cast("q")
         self._has_died = self._count_death()
@@ -118,9 +129,44 @@ class Executing:
     @property
     def quiet_file(self) -> mmap.mmap | None:
         """The memory-mapped file, so that native code can do `begin` and `end` itself. None if Python must do so,
-        because a batch failed recently or the skip list is not empty."""
-        is_quiet = self._suspect is None and not self._skipped_now() and self._done() >= self._wary_until
+        because a batch failed recently or one above the stable checkpoint is skipped or stuck."""
+        entries: list[Batch | StuckRecord] = [*self._skipped_now(), *self.stuck]
+        unusual = max((one.sequence_number for one in entries), default=0)
+        is_quiet = self._suspect is None and unusual <= self.stable and self._done() >= self._wary_until
         return self._map if is_quiet else None
+
+    @property
+    def present(self) -> Batch | None:
+        """The batch that is being executed."""
+        batch = Batch(*_BATCH.unpack_from(self._map, _PRESENT_AT))
+        return batch if batch.sequence_number else None
+
+    def resume(self, core: Core) -> None:
+        """Before a new core runs, report the operation that has crashed the process repeatedly, if any (STUCK-1).
+
+        STUCK-2: after a reboot this file may be outdated, so all batches in the core's log count as replays.
+        """
+        boot, suspect = system.boot_id(), self._suspect
+        if self._map[_BOOT_AT:] != boot:
+            _COUNT.pack_into(self._map, _BEFORE_BOOT_AT, core.reads.promised)
+            self._map[_BOOT_AT:] = boot or bytes(_SIZE - _BOOT_AT)
+        if suspect is not None and self._has_died and suspect.deaths >= STUCK_DEATHS:
+            cause = f"the process died {suspect.deaths} times, last at {suspect.describe()}"
+            stuck.report(core, StuckRecord(*suspect.batch, suspect.position, cause))
+
+    def is_replay(self, sequence_number: int) -> bool:
+        """Whether this replica may have finished a batch of this number before."""
+        before_boot: int = _COUNT.unpack_from(self._map, _BEFORE_BOOT_AT)[0]
+        return sequence_number <= max(self._done(), before_boot)
+
+    def keep_stuck(self, records: tuple[StuckRecord, ...]) -> bool:
+        """Replace the records of stuck operations. Return False if the disk fails."""
+        try:
+            write_stuck(self._folder, self._incarnation, records)
+        except (OSError, ConfigurationError):
+            return False
+        self.stuck = records
+        return True
 
     def begin(self, sequence_number: int, digest: bytes) -> None:
         """Record that a batch is starting."""
@@ -143,7 +189,9 @@ class Executing:
         self._map[_PRESENT_AT:_DONE_AT] = _NOTHING
 
     def objection(self, sequence_number: int, digest: bytes) -> str | None:
-        """Return the reason to refuse a batch that crashed the process too often and is not skipped, or None."""
+        """Return the reason to refuse a batch that awaits a vote or crashed the process too often, or None."""
+        if (record := waiting_record(self, sequence_number, digest)) is not None:
+            return record.describe()
         suspect = self._suspect
         if suspect is None or self.deadly(sequence_number) != digest:
             return None

@@ -1,0 +1,160 @@
+"""Operations that exceed `call_cpu_ms` in a simulated world, lies about them, and the operator's last resort."""
+
+from __future__ import annotations
+
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING, Final
+from zlib import crc32
+
+from msgspec.structs import replace
+
+from quorate.core import stuck
+from quorate.core.context import Core
+from quorate.core.guard import Interruption, NoAttempts, OwnTrouble, waiting_record
+from quorate.core.state import Mode
+from quorate.lab.sim.disk import Disk
+from quorate.lab.sim.nodes import Link, ReplicaNode
+from quorate.lab.sim.plan import Plan
+from quorate.messages.protocol import Stuck
+from quorate.messages.skips import Skip, Stance, StuckRecord, merged
+
+if TYPE_CHECKING:
+    from quorate.lab.sim.world import World
+
+_ONE_IN: Final = 12
+"""Of this many operations, one exceeds the limit everywhere, and one does so by chance."""
+_FILLED_MAX: Final = 64
+"""Each drop fills a checkpoint interval, so no further operation becomes slow once these add up to this number."""
+_REQUESTS_MAX: Final = 12
+_OPERATOR_DELAY: Final = 500_000
+
+
+def with_stuck_calls(plan: Plan, random: Random) -> Plan:
+    """Turn the limit on. Traitors can prevent every drop, so half of the plans with fixed members have none."""
+    traitors = plan.traitors if plan.changes or random.random() < 0.5 else ()
+    settings = replace(plan.settings, call_cpu_ms=10)
+    clients = tuple(replace(one, requests=min(one.requests, _REQUESTS_MAX)) for one in plan.clients)
+    return replace(plan, clients=clients, settings=settings, traitors=traitors, liveness=4 * plan.liveness)
+
+
+class MemoryAttempts(NoAttempts):
+    """What `runtime.disk.attempts.Executing` remembers, in memory. *skips* are the operator's, by sequence number."""
+
+    def __init__(self, skips: dict[int, Skip]) -> None:
+        super().__init__()
+        self._skips = skips
+        self.present: tuple[int, bytes] | None = None
+        self.done = 0
+
+    def begin(self, sequence_number: int, digest: bytes) -> None:
+        """Record that a batch is starting."""
+        self.present = sequence_number, digest
+
+    def end(self, is_executed: bool) -> None:
+        """Record that the batch has ended."""
+        if is_executed and self.present is not None:
+            self.done = max(self.done, self.present[0])
+        self.present = None
+
+    def is_replay(self, sequence_number: int) -> bool:
+        """Whether a batch of this number may have been finished before."""
+        return sequence_number <= self.done
+
+    def keep_stuck(self, records: tuple[StuckRecord, ...]) -> bool:
+        """Replace the records."""
+        self.stuck = records
+        return True
+
+    def objection(self, sequence_number: int, digest: bytes) -> str | None:
+        """Return the reason to refuse a batch that awaits a vote, or None."""
+        record = waiting_record(self, sequence_number, digest)
+        return None if record is None else record.describe()
+
+    def is_skipped(self, sequence_number: int, digest: bytes) -> Skip:
+        """Return what the operator and the votes have left out of a batch."""
+        dropped = tuple(one.position for one in self.stuck if one.is_dropped and one[:2] == (sequence_number, digest))
+        return merged(self._skips.get(sequence_number, False), dropped)
+
+    def exceed_limit(self, core: Core) -> None:
+        """Interrupt the running operation as the runtime would, unless it has no limit."""
+        if self.present is not None and stuck.is_limited(core, *self.present, self.position[0]):
+            core.guard.interruption = Interruption(self.present[0], self.position[0], "it is too slow", True)
+            raise OwnTrouble("it is too slow")
+
+
+class StuckCalls:
+    """Makes some operations of a world too slow. They finish when they run without a limit."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self._random = Random(f"{world.plan.seed} stuck")
+        self._attempts: dict[Disk, MemoryAttempts] = {}
+        self._skips: dict[int, Skip] = {}
+        self._slow: set[tuple[int, bytes]] = set()
+        self._cores: dict[ReplicaNode, Core] = {}
+
+    def attach(self, node: ReplicaNode, core: Core, is_restart: bool = True) -> None:
+        """Give a new core the records on its node's disk. Half of all restarts follow a power cut."""
+        if not self._world.plan.settings.call_cpu_ms:
+            return
+        if not self._attempts:
+            self._world.schedule(self._world.now + _OPERATOR_DELAY, self._operate)
+        attempts = core.guard.attempts = self._attempts.setdefault(node.disk, MemoryAttempts(self._skips))
+        if is_restart and self._random.random() < 0.5:
+            attempts.done, node.disk.results = core.reads.promised, None
+        self._cores[node] = core
+        node.service.before_execute = partial(self._run, node, attempts)
+
+    def close(self) -> None:
+        """Drop the references to the cores (`World.close`)."""
+        self._cores.clear()
+
+    def _run(self, node: ReplicaNode, attempts: MemoryAttempts, operation: bytes) -> None:
+        core = self._cores[node]
+        kind = crc32(b"%d %b" % (self._world.plan.seed, operation)) % _ONE_IN
+        # The judge would not excuse a replica without a vote that finishes a dropped operation, and has to fetch.
+        may_finish = core.mode in (Mode.NORMAL, Mode.VIEW_CHANGE)
+        if attempts.present is None or kind > 1 or (kind == 1 and may_finish and self._random.random() < 0.3):
+            return
+        if attempts.present not in self._slow and len(self._slow) * core.settings.checkpoint_interval >= _FILLED_MAX:
+            return
+        self._slow.add(attempts.present)
+        lie = partial(self._lie, node, (*attempts.present, attempts.position[0]))
+        for delay in (0, 1000, 10_000, 100_000):
+            self._world.schedule(self._world.now + delay, lie)
+        attempts.exceed_limit(core)
+
+    def _lie(self, victim: ReplicaNode, operation: tuple[int, bytes, int]) -> None:
+        configuration = self._world.configuration_of(victim.address)
+        for liar in self._world.replicas:
+            own = liar.authenticator.replica_id
+            is_peer = self._world.configuration_of(liar.address).number == configuration.number
+            if not liar.is_correct and victim.is_correct and is_peer and own < configuration.replica_count:
+                message = Stuck(*operation, self._random.choice(list(Stance)), own)
+                victim.arrive(liar.authenticator.seal(message), Link(own))
+
+    def _records(self) -> list[StuckRecord]:
+        of_traitors = [node.disk for node in self._world.replicas if not node.is_correct]
+        return [one for disk, attempts in self._attempts.items() if disk not in of_traitors for one in attempts.stuck]
+
+    def _operate(self) -> None:
+        """Skip an operation on which the votes are split. Any other halt is a violation of liveness."""
+        records = self._records()
+        for operation in dict.fromkeys(one.operation for one in records if not one.is_final):
+            votes = [one for one in records if one.operation == operation]
+            if {Stance.DROP, Stance.RUN} <= {one.stance for one in votes} and not any(one.is_final for one in votes):
+                number, _, position = operation
+                self._skips[number] = merged(self._skips.get(number, False), (position,))
+        self._world.schedule(self._world.now + _OPERATOR_DELAY, self._operate)
+
+    def finish(self) -> None:
+        """Count the outcomes, and tell the judge what a restore has to leave out."""
+        self._world.judge.skipped = skipped = dict(self._world.judge.skipped)
+        for number, skip in self._skips.items():
+            self._world.count("stuck operation skipped")
+            skipped[number] = skip
+        for one in {one.operation: one for one in self._records() if one.is_final}.values():
+            self._world.count("stuck operation dropped" if one.is_dropped else "stuck operation resumed")
+            if one.is_dropped:
+                skipped[one.sequence_number] = merged(skipped.get(one.sequence_number, False), (one.position,))

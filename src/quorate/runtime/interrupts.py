@@ -1,0 +1,133 @@
+"""Interrupts an operation, tick or query that exceeds `call_cpu_ms`, was skipped, or delays a shutdown.
+
+The watchdog thread samples the running call, so a healthy call does no extra work. It gets no signal either, whose
+handler would take stack frames from it (GUARD-5): each sample postpones a CPU timer, which expires only if a call keeps
+the GIL from the thread, as a regular expression does. The timer's handler then takes the samples.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+import threading
+import traceback
+from contextlib import suppress
+from functools import partial
+from types import FrameType
+from typing import Final, NamedTuple
+
+import quorate
+from quorate.core import stuck
+from quorate.core.context import Core
+from quorate.core.guard import Interruption
+from quorate.errors import ConfigurationError
+from quorate.messages.skips import NOWHERE, covers
+from quorate.runtime.disk.attempts import Executing
+from quorate.runtime.logged_service import LOOK_SECONDS, Call, Present, WatchedService
+from quorate.runtime.service_exits import Interrupted
+
+_OWN_CODE: Final = os.path.dirname(quorate.__file__) + os.sep
+_SHORTEST_SECONDS: Final = 0.05
+"""Minimum duration of an interrupted call. The native core looks for an interruption only after a slow batch."""
+_RETRY_SECONDS: Final = 0.005
+"""Interval between attempts to end a call, which may be in Quorate's code or may catch the exception."""
+
+
+class _Sample(NamedTuple):
+    """A running call, and the wall and CPU clocks when it was first seen."""
+
+    call: Call | Present | None
+    wall: float
+    cpu: float
+
+
+class Interrupts:
+    """Raises `Interrupted` in the calls of *service* that must end. `look` must be called every `interval` seconds."""
+
+    def __init__(self, core: Core, service: WatchedService, attempts: Executing) -> None:
+        self._core, self._service, self._attempts = core, service, attempts
+        self._limit = core.settings.call_cpu_ms / 1000 or float("inf")
+        self.interval: Final = min(LOOK_SECONDS, max(self._limit / 4, _SHORTEST_SECONDS))
+        self._sample = _Sample(None, 0.0, 0.0)
+        self._is_stopping = False
+
+    def start(self) -> None:
+        """Install the signal handlers, after those of the event loop, which cannot act during a call."""
+        signal.signal(signal.SIGVTALRM, self._on_timer)
+        for number in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(number, partial(self._on_stop, signal.getsignal(number)))
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGVTALRM):
+            signal.siginterrupt(number, False)
+        self.look()
+
+    def stop(self) -> None:
+        """Cancel the timer. Its signal is ignored from now on, as a timer would survive `exec`."""
+        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+        signal.signal(signal.SIGVTALRM, signal.SIG_IGN)
+
+    def look(self) -> None:
+        """Take a sample from the watchdog thread."""
+        signal.setitimer(signal.ITIMER_VIRTUAL, 4 * self.interval + 0.5, self.interval)
+        if self._why_to_end() is not None:
+            signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGVTALRM)  # the call may be asleep
+
+    def _on_stop(self, previous: object, number: int, frame: FrameType | None) -> None:
+        self._is_stopping = True
+        if callable(previous):
+            previous(number, frame)
+
+    def _on_timer(self, number: int, frame: FrameType | None) -> None:
+        if (cause := self._why_to_end()) is not None:
+            signal.setitimer(signal.ITIMER_VIRTUAL, _RETRY_SECONDS, self.interval)
+            if _is_in_user_code(frame):
+                raise Interrupted(cause)
+
+    def _why_to_end(self) -> str | None:
+        """Return why the running call must end, or None. Whatever it returns after that is discarded."""
+        call, sample = self._service.present, self._sample
+        times = os.times()  # inside a method, the clocks of `time` give the agreed time
+        now = _Sample(call, times.elapsed, times.user + times.system)
+        if call is None or call is not sample.call:
+            self._sample = now
+            return None
+        lasted = now.wall - sample.wall
+        if lasted < _SHORTEST_SECONDS:
+            return None
+        cause = "the replica is stopping" if self._is_stopping and lasted >= LOOK_SECONDS / 2 else None
+        is_late = now.cpu - sample.cpu >= self._limit
+        if not (isinstance(call, Call) and call.method == "query"):
+            return self._interrupt_batch(call, cause, is_late)
+        if is_late or cause is not None:
+            self._service.interrupted = call
+        return self._too_long if is_late else cause
+
+    def _interrupt_batch(self, call: Call | Present, cause: str | None, is_late: bool) -> str | None:
+        guard, batch, position = self._core.guard, self._attempts.present, self._attempts.position[0]
+        if batch is None or position == NOWHERE or guard.is_skipping or position in guard.dropped:
+            return None  # a rollback repeats earlier batches, or this is neither an operation nor a tick
+        if (known := guard.interruption) is not None and known.sequence_number == batch.sequence_number:
+            return known.cause
+        with suppress(ConfigurationError):  # the core reports a damaged list
+            if covers(self._attempts.is_skipped(*batch), position):
+                cause = "an operator had it skipped while it ran"
+        is_stuck = cause is None and is_late and stuck.is_limited(self._core, *batch, position)
+        cause = self._too_long if is_stuck else cause
+        if cause is None or self._service.present is not call:
+            return None
+        guard.interruption = Interruption(batch.sequence_number, position, cause, is_stuck)
+        return cause
+
+    @property
+    def _too_long(self) -> str:
+        return f"it exceeded call_cpu_ms of {self._core.settings.call_cpu_ms}"
+
+
+def _is_in_user_code(frame: FrameType | None) -> bool:
+    """Whether an exception may be raised in *frame*. In Quorate's code it could tear the tables that a rollback needs,
+    and in an import it would leave a library half loaded. The standard library counts as its caller."""
+    frames = [one for one, _ in traceback.walk_stack(frame)]
+    packages = [str(one.f_globals.get("__name__")).partition(".")[0] for one in frames]
+    callers = (one for one, package in zip(frames, packages, strict=True) if package not in sys.stdlib_module_names)
+    caller = next(callers, None)
+    return caller is not None and not caller.f_code.co_filename.startswith(_OWN_CODE) and "importlib" not in packages

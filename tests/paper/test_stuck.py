@@ -1,0 +1,138 @@
+"""STUCK-1 to STUCK-6: the vote on an operation that replicas cannot finish."""
+
+from contextlib import suppress
+
+import pytest
+
+from quorate.core.guard import OwnTrouble
+from quorate.core.meter import REQUEST
+from quorate.core.state import Mode
+from quorate.errors import NotReady
+from quorate.lab.sim.stuck_calls import MemoryAttempts
+from quorate.messages.protocol import Outcome, Stuck
+from quorate.messages.skips import Stance
+from support.core.compiled import BOTH_RULES
+from support.core.slow_group import SLOW, SlowGroup
+
+
+def exceed_limit(core):
+    core.guard.attempts.exceed_limit(core)
+
+
+def lack_memory(core):
+    raise MemoryError
+
+
+def lack_a_file(core):
+    raise NotReady("a file is missing")
+
+
+def without_replica_3(slow=range(4)):
+    group = SlowGroup(slow)
+    group.stopped.add(3)
+    return group, group.ask()
+
+
+@BOTH_RULES
+@pytest.mark.parametrize("fail", [exceed_limit, lack_memory])
+def test_stuck_4_only_the_operation_is_dropped_and_its_client_is_charged(rules, fail):
+    group = SlowGroup(rules=rules)
+    group.fail, other = fail, group.open_session(client=1, timestamp=2)
+    meter = group.core(1).meter
+    meter.clock = int
+    for frame in (group.request((b"add 2", b"add 3"), other, 1, 1), group.request((SLOW, b"get"), group.session, 1)):
+        group.replicas[0].receive(group.authenticators[0].open(frame), group.now, group.wall)
+    group.settle(0)
+    group.advance(300)
+
+    replies = {(reply.outcome, reply.results) for _, reply in group.replies if reply.session}
+    assert replies == {(Outcome.EXECUTED, (b"2", b"5")), (Outcome.ABORTED, (None,))}
+    assert (group.totals(), group.attempts[1].stuck[0].position) == ([5] * 4, 2)
+    assert (group.clients[0].client_id, REQUEST, group.session, 1, 100_000) in meter.charges
+
+
+def test_stuck_1_catching_the_interrupt_does_not_help():
+    def catch(core):
+        with suppress(OwnTrouble):
+            exceed_limit(core)
+
+    group = SlowGroup()
+    group.fail = catch
+    group.ask()
+    assert group.totals() == [1] * 4
+
+
+@pytest.mark.parametrize(("fail", "state_format"), [(lack_a_file, 5), (lack_memory, 4)])
+def test_stuck_1_other_trouble_and_older_formats_have_no_vote(fail, state_format):
+    group = SlowGroup(state_format=state_format)
+    group.fail = fail
+    group.ask()
+    assert group.totals() == [0] * 4
+    assert not any(isinstance(message, Stuck) for _, message in group.sent)
+
+
+def test_stuck_1_a_restarted_replica_still_waits_and_a_laggard_completes_the_vote():
+    group, _ = without_replica_3()
+    group.slow = {3}
+    group.restart(1)
+    group.advance(300)
+    assert group.totals() == [0] * 4
+    assert "`quorate skip DIR 2.1`" in group.replicas[1].report().service_trouble
+
+    group.restart(3)
+    group.advance(1500)
+    assert group.totals() == [1] * 4
+
+
+def test_stuck_2_a_slower_replay_undoes_no_result():
+    group = SlowGroup(slow=())
+    group.ask()
+    group.slow = set(range(4))
+    for number in range(4):
+        group.restart(number)
+    group.advance(500)
+    assert group.totals() == [111] * 4
+
+
+def test_stuck_3_a_liar_and_two_slow_replicas_drop_nothing():
+    group = SlowGroup(slow=(0, 1))
+    group.stopped.add(3)
+    group.reaches = lambda sender, receiver, message: not (sender == 2 and isinstance(message, Stuck))
+    group.say(3, Stuck(*group.ask(), Stance.DROP, 3))
+    assert group.totals()[:3] == [0, 0, 111]
+
+    group.reaches = lambda *_: True
+    group.advance(1500)
+    assert group.totals()[:3] == [111] * 3
+
+
+@pytest.mark.parametrize(("skip", "total"), [(False, 111), ((1,), 1)])
+def test_stuck_3_without_one_replica_the_operation_runs_unless_an_operator_skips_it(skip, total):
+    group, _ = without_replica_3()
+    group.skips[2] = skip
+    group.advance(4000)
+    assert group.totals()[:3] == [total] * 3
+
+
+@pytest.mark.parametrize(("stance", "total"), [(Stance.DROP, 1), (Stance.RUN, 111)])
+def test_stuck_5_a_quorum_that_a_liar_shows_to_one_replica_reaches_all(stance, total):
+    group, operation = without_replica_3()
+    group.reaches = lambda *_: False
+    group.say(3, Stuck(*operation, Stance.RUN if stance is Stance.DROP else Stance.DROP, 3), 2)
+    group.say(3, Stuck(*operation, stance, 3), 0, 1)
+    group.restart(1)  # it keeps its own vote, and forgets the liar's
+    group.reaches = lambda *_: True
+    group.advance(1500)
+    assert group.totals()[:3] == [total] * 3
+
+
+@pytest.mark.parametrize("slow", [{3}, set()], ids=["stuck", "finishes"])
+def test_stuck_6_a_replica_without_its_records_ends_with_the_state_after_the_drop(slow):
+    group = SlowGroup(has_entropy=True)
+    group.ask()
+    assert group.core(0).log.low_watermark == 8
+
+    group.slow, group.attempts[3] = slow, MemoryAttempts({})
+    group.restart(3, (), lost_votes=True)
+    group.advance(5000)
+    assert (group.totals(), group.core(3).mode) == ([1] * 4, Mode.NORMAL)
