@@ -18,6 +18,9 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 6
+      podFailurePolicy:
+        rules: # a retry would hide a gap in the history
+          - {action: FailJob, onExitCodes: {operator: In, values: [8]}}
       activeDeadlineSeconds: 43200 # a job that hangs would prevent all later ones
       template:
         metadata:
@@ -41,7 +44,9 @@ spec:
                 - -ec
                 - |
                   install -m 600 /secret/* /client  # fsGroup opens a Secret's files to the group
-                  exec quorate backup /client /backups --keep 7
+                  exec quorate backup /client /backups --keep 7 $OPTIONS
+              env:
+                - {name: OPTIONS, value: ""} # for increments: --incremental --full-after 86400
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true

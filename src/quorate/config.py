@@ -89,6 +89,7 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     multi_party: bool = False
     once_bytes_per_client_max: Annotated[int, Meta(ge=1024, le=2**40)] = 1 << 30
     call_cpu_ms: Annotated[int, Meta(ge=0, le=2**31)] = 0
+    history_bytes: Annotated[int, Meta(ge=0, le=2**40)] = 0
 
     @property
     def window(self) -> int:
@@ -136,6 +137,7 @@ SETTING_COMMENTS: Final = {
     "multi_party": "no organisation can delete shared objects, erase data or change another's clients on its own",
     "once_bytes_per_client_max": "maximum size of the outcomes stored for one client's idempotency keys",
     "call_cpu_ms": "CPU time after which a call is interrupted, and dropped if that happens at all replicas; 0: never",
+    "history_bytes": "disk space in which a replica keeps decided batches for `backup --incremental`; 0: none",
 }
 """The description of each setting, for `cluster.toml` and the manual."""
 
@@ -176,6 +178,7 @@ SETTING_CLASSES: Final[dict[str, SettingClass]] = {
     "multi_party": "fixed",
     "once_bytes_per_client_max": "fixed",
     "call_cpu_ms": "local",
+    "history_bytes": "local",
 }
 """How each setting can be changed by editing `cluster.toml`.
 
@@ -190,6 +193,7 @@ NEWER_SWITCHES: Final = {
     "multi_party": features.ORGANISATIONS,
     "once_bytes_per_client_max": features.IDEMPOTENCY_KEYS,
     "call_cpu_ms": features.STUCK_VOTES,
+    "history_bytes": features.HISTORY,
 }
 """Settings that older releases do not know, with the state format that each needs."""
 

@@ -87,6 +87,7 @@ ORGANISATIONS: Final = 5  # keys have owners; auditors, permits and the setting 
 INCREMENTAL_MEMORY_COUNT: Final = 5  # turning on maxmemory counts the existing keys over many batches
 IDEMPOTENT_SWITCH: Final = 5  # activating the class version in force changes nothing
 STUCK_VOTES: Final = 5  # the setting `call_cpu_ms`; a replica that can read this format answers STUCK
+HISTORY: Final = 5  # a running cluster can set `history_bytes`
 SORTED_MAPS: Final = 5
 IDEMPOTENCY_KEYS: Final = 5
 JSON_CALLS: Final = 5  # replicas convert arguments and results, and describe them as JSON Schema

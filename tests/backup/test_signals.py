@@ -28,7 +28,7 @@ def test_a_backup_leaves_no_file(
         assert list(tmp_path.iterdir())
         signal.raise_signal(number)
 
-    monkeypatch.setattr("quorate.cli.backup._back_up", interrupted)
+    monkeypatch.setattr("quorate.admin.backups.Backups._run", interrupted)
     done = CliRunner().invoke(backup, [str(cluster.path), str(tmp_path / "file")])
     assert (done.exit_code, done.stderr.strip()) == (1, "Aborted!")
     assert not list(tmp_path.iterdir())

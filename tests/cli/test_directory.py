@@ -10,7 +10,7 @@ from quorate.cli.common.directory import ClusterCommand
 from quorate.cli.main import cli
 
 WITHOUT_A_CLUSTER = {"check", "stage", "found", "verify", "sim", "campaign", "explore", "twins", "chaos", "play"}
-WITHOUT_A_CLUSTER |= {"receipt verify", "evidence verify"}  # they take keys, or a fingerprint
+WITHOUT_A_CLUSTER |= {"receipt verify", "evidence verify", "history"}  # they take keys, or a fingerprint
 OF_ONE_MEMBER = {"replica", "lab-replica", "recover", "join", "endorse", "member prepare", "client prepare"}
 WITH_OTHER_MODES = {"attack", "lab"}
 

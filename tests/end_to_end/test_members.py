@@ -22,9 +22,9 @@ from redis.retry import Retry
 
 import quorate
 from end_to_end.counting import Counting, by_appending, by_redis
+from quorate.admin.backups import Backups
 from quorate.admin.standing import standing_of
 from quorate.admin.versions import put_into_force
-from quorate.cli.backup import _back_up
 from quorate.cli.main import cli
 from quorate.client.changes import LIVE_RANGES, DesiredChange, next_step
 from quorate.folders.folder import load_configuration, load_member
@@ -636,7 +636,7 @@ def test_a_backup_that_a_change_interrupts_begins_again(start_cluster, tmp_path)
 
     directory, changes = start_cluster(with_redis=False).wait_until_up().directory, ["clock_skew_ms=6000"]
     with (tmp_path / "backup").open("w+b") as out:
-        asyncio.run(_back_up(directory, out, tell, 90, False))
+        Backups(directory, lambda path: "", tell, 90).full(out, stable=False)
     done("verify", tmp_path / "backup", "--keys", directory)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from fuzz import access, backups, folders, hostile, nfs, ports, proofs, reading, resp
+from fuzz import access, backups, folders, hostile, increments, nfs, ports, proofs, reading, resp
 
 TARGETS: dict[str, Callable[[bytes], object]] = {
     "codec": reading.codec,
@@ -31,6 +31,7 @@ TARGETS: dict[str, Callable[[bytes], object]] = {
     "replica-file": folders.replica_file,
     "key-file": folders.key_file,
     "backup": backups.backup,
+    "increment": increments.increment,
     "evidence": proofs.evidence,
     "receipt": proofs.receipt,
 }

@@ -143,7 +143,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
     "backup": {
         *("auth", "client", "config", "core", "errors", "folders", "messages", "runtime", "service_import"),
-        *("objects", "services", "storage", "store", "wording"),
+        *("objects", "proofs", "services", "storage", "store", "wording"),
     },
     "admin": {
         *("auth", "backup", "client", "config", "core", "errors", "folders", "local", "messages", "monitor", "net"),

@@ -37,6 +37,7 @@ FORMAT: Final = 2
 """The version of the file. A newer one is refused; magic, checksum, version and length stay where they are. A backup
 without a supplement is written in format 1."""
 MAGIC: Final = b"\x89QRT-BAK"
+INCREMENT_MAGIC: Final = b"\x89QRT-INC"
 HEADER: Final = Struct(">8sIII")
 _CHECKSUM: Final = slice(8, 12)
 _LENGTH: Final = Struct(">Q")
@@ -79,6 +80,8 @@ def canonical_tables(tables: TablesSnapshot) -> bytes:
 class BackupWriter:
     """Writes a backup file. The caller must verify the nodes and add them in order."""
 
+    magic = MAGIC
+
     def __init__(
         self,
         file: BinaryIO,
@@ -91,15 +94,12 @@ class BackupWriter:
         self._hash = sha256()
         self.written = 0
         encoded = _encode(description)
-        header = HEADER.pack(MAGIC, 0, 1 if supplement is None else FORMAT, len(encoded))
+        header = HEADER.pack(self.magic, 0, 1 if supplement is None else FORMAT, len(encoded))
         checksum = crc32(header + encoded).to_bytes(4, "big")
         self._write(header[: _CHECKSUM.start] + checksum + header[_CHECKSUM.stop :] + encoded)
-        rows = canonical_tables(tables)
-        self._write(_LENGTH.pack(len(rows)) + rows)
+        self._write_block(canonical_tables(tables))
         if supplement is not None:
-            signed = _encode(sign(encoded, supplement, makers))
-            self._write(_LENGTH.pack(len(signed)))
-            self._write(signed)
+            self._write_block(_encode(sign(encoded, supplement, makers)))
 
     def add(self, kind: NodeKind, data: bytes) -> None:
         """Append a node. Nodes must come in path order, parents before children."""
@@ -111,6 +111,10 @@ class BackupWriter:
         self._file.write(self._hash.digest())
         self.written += TRAILER_BYTES
         self._file.flush()
+
+    def _write_block(self, data: bytes) -> None:
+        self._write(_LENGTH.pack(len(data)))
+        self._write(data)
 
     def _write(self, data: bytes) -> None:
         self._hash.update(data)
@@ -124,6 +128,8 @@ class BackupReader:
     Raises BackupRefused if the file is corrupt, and ConfigurationError if it is not a backup or has a newer format. The
     signatures of the digest and the supplement are checked by `verification.verify`.
     """
+
+    magic = MAGIC
 
     def __init__(self, file: BinaryIO, name: str) -> None:
         self._file = file
@@ -160,7 +166,9 @@ class BackupReader:
 
     def _read_header(self) -> tuple[int, bytes]:
         header = self._read(HEADER.size) if self.size >= HEADER.size else b""
-        if header[:8] != MAGIC:
+        if header[:8] == INCREMENT_MAGIC != self.magic:
+            raise ConfigurationError(f"{self.name} is an increment, which needs the files before it: name its folder")
+        if header[:8] != self.magic:
             raise ConfigurationError(f"{self.name} is no backup of Quorate's, or its first bytes are rotten")
         _, checksum, version, length = HEADER.unpack(header)
         encoded = self._read(length)
@@ -187,8 +195,7 @@ class BackupReader:
             raise self.refused(f"its description of the cluster is none: {error}") from None
 
     def _read_tables(self) -> TablesSnapshot:
-        (length,) = _LENGTH.unpack(self._read(_LENGTH.size))
-        encoded = self._read(length)
+        encoded = self._read_block()
         try:
             tables = decode_snapshot(encoded)
         except MalformedMessage as error:
@@ -199,9 +206,8 @@ class BackupReader:
         return tables
 
     def _read_signed(self) -> Signed:
-        (length,) = _LENGTH.unpack(self._read(_LENGTH.size))
         try:
-            return msgspec.msgpack.decode(self._read(length), type=Signed)
+            return msgspec.msgpack.decode(self._read_block(), type=Signed)
         except (msgspec.DecodeError, RecursionError) as error:
             raise self.refused(f"its supplement is none: {error}") from None
 
@@ -229,6 +235,9 @@ class BackupReader:
         if self._file.read(TRAILER_BYTES) != digest:
             raise self.refused("its last checksum is not that of its contents")
         self.position = self.size
+
+    def _read_block(self) -> bytes:
+        return self._read(_LENGTH.unpack(self._read(_LENGTH.size))[0])
 
     def _read(self, length: int) -> bytes:
         if length > self.size - TRAILER_BYTES - self.position:

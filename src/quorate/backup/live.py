@@ -10,14 +10,15 @@ from __future__ import annotations
 import asyncio
 import secrets
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
 from pathlib import Path as FilePath
 from typing import BinaryIO, Final, NamedTuple
 
 from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import Epochs, Voucher, public_part
 from quorate.backup.differences import Difference
-from quorate.backup.file import BackupWriter, describe
+from quorate.backup.file import BackupWriter, Description, describe
 from quorate.backup.gathering import Gathering
 from quorate.backup.large_nodes import complete
 from quorate.backup.supplement import Supplement
@@ -40,7 +41,7 @@ PAUSE_SECONDS: Final = 0.1
 """Delay before retrying a busy replica."""
 STRIKES_MAX: Final = 5
 BUSY_MAX: Final = 100
-_NONCE_BITS: Final = 62
+NONCE_BITS: Final = 62
 
 
 class Progress(NamedTuple):
@@ -85,7 +86,12 @@ class LiveBackup:
     """Makes one backup."""
 
     def __init__(
-        self, client: AsyncClient, tell: Tell, patience: float, beside: tuple[Supplement, KeyPair] | None = None
+        self,
+        client: AsyncClient,
+        tell: Tell,
+        patience: float,
+        beside: tuple[Supplement, KeyPair] | None = None,
+        nonce: int = 0,
     ) -> None:
         self._client = client
         self._beside = beside
@@ -95,7 +101,7 @@ class LiveBackup:
         self._voucher = Voucher(self._configuration)
         self._tell = tell
         self._patience = patience
-        self._nonce = secrets.randbits(_NONCE_BITS)
+        self._nonce = nonce or secrets.randbits(NONCE_BITS)
         self._frames: dict[Target, dict[int, bytes]] = {}
         """The valid CHECKPOINT frames received, by checkpoint and signer."""
         self._liars: set[int] = set()
@@ -112,15 +118,21 @@ class LiveBackup:
     async def run(self, file: BinaryIO, as_it_is: bool) -> Result:
         """Write the backup to *file*, which is empty. With *as_it_is*, use the current stable checkpoint: the cluster
         need not order anything, and the latest operations may not be in it. Raises RequestFailed."""
+        async with self._patiently():
+            lowest = 1 if as_it_is else await self._pass_checkpoint()
+            while True:
+                offer = await self._survey(lowest)
+                written = await self._fetch(offer, file)
+                if written:
+                    signers = sorted(self._frames[offer.target])
+                    return Result(offer.target, signers, sorted(self._liars), written)
+
+    @asynccontextmanager
+    async def _patiently(self) -> AsyncIterator[None]:
+        """Raise RequestTimeout if the block makes no progress for too long."""
         try:
             async with asyncio.timeout(self._patience) as self._watch:
-                lowest = 1 if as_it_is else await self._pass_checkpoint()
-                while True:
-                    offer = await self._survey(lowest)
-                    written = await self._fetch(offer, file)
-                    if written:
-                        signers = sorted(self._frames[offer.target])
-                        return Result(offer.target, signers, sorted(self._liars), written)
+                yield
         except TimeoutError:
             raise RequestTimeout(
                 f"nothing came for {self._patience:g} seconds: `quorate status` shows the replicas. With --stable the "
@@ -222,7 +234,7 @@ class LiveBackup:
         """Download a checkpoint to *file*. Returns the bytes written, or 0 if no replica serves it any more."""
         file.seek(0)
         file.truncate()
-        writer = self._begin(offer, file)
+        writer = BackupWriter(file, self._describe(offer), offer.tables, *self._signed_supplement(offer.tables))
         gathering = Gathering(offer.service_digest)
         self._nodes = 0
         number = offer.target.sequence_number
@@ -242,14 +254,15 @@ class LiveBackup:
         writer.end()
         return writer.written
 
-    def _begin(self, offer: Offer, file: BinaryIO) -> BackupWriter:
-        """Start the file. Omit the supplement if its signer was added after the checkpoint, and so is unverifiable."""
+    def _describe(self, offer: Offer) -> Description:
         certificate = tuple(frame for _, frame in sorted(self._frames[offer.target].items()))
-        description = describe(public_part(self._configuration), offer.target, offer.service_digest, certificate)
-        if self._beside is None or self._beside[1].public_key not in administrators_of(offer.tables):
-            return BackupWriter(file, description, offer.tables)
-        supplement, key_pair = self._beside
-        return BackupWriter(file, description, offer.tables, supplement, [key_pair])
+        return describe(public_part(self._configuration), offer.target, offer.service_digest, certificate)
+
+    def _signed_supplement(self, tables: TablesSnapshot) -> tuple[Supplement | None, list[KeyPair]]:
+        """The supplement and its signer. It is omitted if that was added after the checkpoint, and is unverifiable."""
+        if self._beside is None or self._beside[1].public_key not in administrators_of(tables):
+            return None, []
+        return self._beside[0], [self._beside[1]]
 
     async def _ask_on(self, replica: int, number: int, gathering: Gathering, writer: BackupWriter) -> None:
         """Fetch nodes from one replica until the tree is complete or the replica stops serving them."""

@@ -28,6 +28,7 @@ from quorate.core.replay import Replay, ring_bytes
 from quorate.core.state import Execution, Frozen
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, NotReady
+from quorate.messages.access import Grant
 from quorate.messages.leaves import LazyLeaves
 from quorate.messages.members import Transition, decode_members
 from quorate.messages.tree import NodeKind, Path
@@ -151,26 +152,49 @@ class Executor:
                 notes = self._notes_of(tail)
             core, batch = self._core, open_batch(one.batch)
             core.guard.attempts = attempts
-            executions, seed = self._run(number, batch), core.tables.seed
+            executions, seed = self._run(number, batch, f"mend that, or --skip {number}"), core.tables.seed
             agrees = [noted.note(number, seed, executions) is None for noted in notes if noted.has_note(number, seed)]
             if not is_settled(sum(agrees), len(agrees), core.quorums.faults):
                 different.append(Difference(number, any(agrees), calls_in(batch.requests, core.configuration.service)))
-            execution.finish(core, number, batch, executions)
-            self._complete_checkpoint()
-            core.outbox.clear()
+            self._finish(number, batch, executions)
         return different
+
+    def step(
+        self, batch: OpenBatch, skips: Skipping, execute: Callable[[bytes, Context], bytes] | None = None
+    ) -> list[Execution]:
+        """Execute the next batch. A debugger passes *execute* to replace the service's method from now on."""
+        if (transition := reconfiguration.due_transition(self._core)) is not None:
+            self._reconfigure(transition)
+        core, number = self._core, self._core.last_executed + 1
+        core.guard.attempts = skips
+        if execute is not None:
+            core.service.execute = execute  # type: ignore[method-assign, assignment]
+        executions = self._run(number, batch, "mend that")
+        self._finish(number, batch, executions)
+        if number == core.log.low_watermark and (tree := tree_of(self.service)) is not None:
+            tree.stabilise(number)  # or a long replay would keep every version of the store
+        return executions
+
+    def grant_of(self, client: bytes) -> Grant | None:
+        """A client's name and organisation, even if it is revoked."""
+        return self._core.tables.access.find(client)
+
+    def _finish(self, number: int, batch: OpenBatch, executions: list[Execution]) -> None:
+        execution.finish(self._core, number, batch, executions)
+        self._complete_checkpoint()
+        self._core.outbox.clear()
 
     def _notes_of(self, tail: Tail) -> list[_Notes]:
         return [_Notes(ring, self._core.settings.window, self._core.replay.stored) for ring in tail.notes if ring]
 
-    def _run(self, number: int, batch: OpenBatch) -> list[Execution]:
+    def _run(self, number: int, batch: OpenBatch, remedy: str) -> list[Execution]:
         try:
             with logging_as_in_a_replica():
                 return execution.run_batch(self._core, number, batch)
         except OwnTrouble as error:
             # The replicas had what is missing here, so they may have answered this batch.
             is_missing = isinstance(error.__cause__, NotReady)
-            remedy = self._remedy_for_missing() if is_missing else f"mend that, or --skip {number}"
+            remedy = self._remedy_for_missing() if is_missing else remedy
             raise ConfigurationError(
                 f"batch {number} of the backup cannot be executed here: {error}; {remedy}"
             ) from error

@@ -40,6 +40,7 @@ from quorate.folders.folder import (
     CLIENT_FOLDER,
     CLUSTER_FILE,
     KEY_FILE,
+    REPLICA_FILE,
     ClusterFolder,
     ReplicaFolder,
     create_cluster,
@@ -67,6 +68,7 @@ from quorate.storage.votes import FileJournal
 
 UNFINISHED_FILE: Final = "restore.unfinished"
 """Marker file that exists in a cluster's folder while its members switch to a restored state."""
+_FROZEN: Final = "\n# A private copy. Without this line its clock runs: keys expire, and timers fire.\nfrozen_at = {}\n"
 
 
 class Wanted(NamedTuple):
@@ -78,6 +80,8 @@ class Wanted(NamedTuple):
     """Encrypts all private keys, if given."""
     authority: FilePath | None = None
     """The folder of the old cluster's TLS certificate authority, for reuse. If None, a new one is created."""
+    is_frozen: bool = False
+    """Whether the replicas' clocks stand still at the time of the restored state."""
 
 
 class Choices(NamedTuple):
@@ -116,6 +120,19 @@ class Restored(NamedTuple):
     """Batches whose replayed results differ from the replicas'."""
 
 
+def load_backup(
+    reader: BackupReader, anchor: Anchor, tell: Callable[[int], None], filling: stored.Filling | None
+) -> tuple[Summary, State]:
+    """Verify a backup, and load its checkpoint into *filling*, or into memory."""
+    leaves: dict[Path, bytes] = {}
+    summary = verify(reader, anchor, leaves.__setitem__ if filling is None else filling.take, tell)
+    state = State(summary.sequence_number, reader.tables, reader.description.service_digest, leaves)
+    if filling is not None:
+        filling.end(state.service_digest)
+        state = state._replace(tree=filling.tree)
+    return summary, state
+
+
 class Restorer:
     """Verifies a backup and makes a cluster of it."""
 
@@ -128,6 +145,7 @@ class Restorer:
         choices: Choices | None = None,
     ) -> None:
         self._reader = reader
+        self._origin, self._sources, self._chain = reader.name, reader.supplement.sources, reader.configuration.chain
         self._anchor = anchor
         self._tell = tell
         self._passphrase_of = passphrase_of
@@ -162,6 +180,8 @@ class Restorer:
                 made = create_cluster(temporary, wanted.addresses, service, wanted.settings, wanted.passphrase)
                 restored = self._begin(made, replace(made.configuration, restored=True), summary, state)
                 _write_configuration(restored.cluster)
+                for path in (folder / REPLICA_FILE for folder in made.replicas() if wanted.is_frozen):
+                    replace_file(path, path.read_text() + _FROZEN.format(state.tables.time), 0o644)
                 if old is not None:
                     trust.hand_over(made, old, wanted.passphrase)
                 has_new_authority = trust.believe_too(made, self._authorities())
@@ -184,7 +204,7 @@ class Restorer:
             for folder in (directory, *cluster.replicas()):
                 stack.enter_context(hold_folder(folder))
             _refuse_unfit(cluster, self._reader.configuration.service, may_replace)
-            _refuse_former_members(cluster, self._reader.configuration.chain)
+            _refuse_former_members(cluster, self._chain)
             summary, state = self.state(stack.enter_context(self.filling(directory)))
             configuration = cluster.configuration.anew(secrets.token_hex(16), restored=True)
             try:
@@ -195,7 +215,7 @@ class Restorer:
                 if isinstance(error, OSError):
                     raise ConfigurationError(f"{directory} is as it was: {error.strerror or error}") from error
                 raise
-            command = ["quorate", "restore", self._reader.name, str(directory), "--replace"]
+            command = ["quorate", "restore", self._origin, str(directory), "--replace"]
             _change_over(cluster, restored.cluster.configuration, command + ["--adopt"] * self._choices.adopts)
         return restored._replace(has_new_authority=has_new_authority)
 
@@ -211,15 +231,8 @@ class Restorer:
 
     def state(self, filling: stored.Filling | None = None) -> tuple[Summary, State]:
         """Verify the backup, and make the state that the cluster is to begin with: in *filling*, or in memory."""
-        leaves: dict[Path, bytes] = {}
-        summary = verify(
-            self._reader, self._anchor, leaves.__setitem__ if filling is None else filling.take, self._tell
-        )
+        summary, state = load_backup(self._reader, self._anchor, self._tell, filling)
         summary = _chosen_part(summary, self._choices, self._reader.name)
-        state = State(summary.sequence_number, self._reader.tables, self._reader.description.service_digest, leaves)
-        if filling is not None:
-            filling.end(state.service_digest)
-            state = state._replace(tree=filling.tree)
         configuration, supplement = self._configuration, self._reader.supplement
         if not summary.is_certified and supplement.tail is not None and not self._choices.adopts:
             _refuse_disputed_state(summary, supplement.tail.notes)
@@ -233,13 +246,17 @@ class Restorer:
         if summary.tail is not None and supplement.tail is not None:
             self.different = executor.execute(supplement.tail, self._choices.skipped, self.on_batch)
             _refuse_other_results(self.different, self._choices)
+        return summary, self._final_state(executor)
+
+    def _final_state(self, executor: Executor) -> State:
+        configuration = self._configuration
         if isinstance(service := executor.service, ObjectsService):
             if self._choices.checks_upgrade and self._module is None:
                 classes.upgrade(service, configuration.service, executor.administrator)
             classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
             service.raise_token_floor(max(self._time, executor.time))
-        return summary, executor.state()
+        return executor.state()
 
     def _first_tables(
         self, state: State, configuration: ClusterConfiguration, client: bytes, number: int
@@ -283,7 +300,7 @@ class Restorer:
             StableRecord(number, digest, certificate),
         ]
         for replica in replicas:
-            classes.keep_in(replica.path, self._reader.supplement.sources)
+            classes.keep_in(replica.path, self._sources)
             write_storage(replica, number, state, records)
         state.leaves.clear()  # free the memory: `read_back` loads the same state from disk
         for replica in replicas:

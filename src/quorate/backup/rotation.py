@@ -9,18 +9,37 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Final
 
 from quorate.errors import ConfigurationError
 from quorate.host.folder_sync import sync_folder
 
+FULL: Final = ".backup"
+INCREMENT: Final = ".increment"
+_NAME: Final = r"-\d+-\d{8}T\d{6}Z\.(backup|increment)"
+
+
+def files_in(folder: Path, cluster_id: str = "") -> list[Path]:
+    """Return the files of one cluster or of all, oldest first. A full backup shares its serial number with the
+    increment that leads up to it."""
+    name = (cluster_id[:8] or "[0-9a-f]{8}") + _NAME
+    try:
+        paths = [path for path in folder.iterdir() if re.fullmatch(name, path.name)]
+    except OSError as error:
+        raise ConfigurationError(f"{folder} cannot be read: {error.strerror}; name a folder of backups") from error
+    return sorted(paths, key=lambda path: (_serial_of(path), path.suffix == FULL, path.name))
+
+
+def _serial_of(path: Path) -> int:
+    return int(path.name.split("-")[1])
+
 
 @contextmanager
-def rotating(folder: Path, cluster_id: str, keep: int) -> Iterator[tuple[Path, list[Path]]]:
-    """Yield the path for the next backup, and the old backups that are removed if the block succeeds.
+def rotating(folder: Path, cluster_id: str, keep: int | None) -> Iterator[tuple[Path, list[Path]]]:
+    """Yield the path for the next backup, and the old backups and increments to remove if the block succeeds.
 
     Backups are ordered by a serial number, so that a wrong clock cannot have the newest ones removed."""
     cluster = cluster_id[:8]
-    name = rf"{cluster}-(\d+)-\d{{8}}T\d{{6}}Z\.backup"
     with ExitStack() as stack:
         with _explained(folder):
             if not folder.exists():
@@ -29,15 +48,13 @@ def rotating(folder: Path, cluster_id: str, keep: int) -> Iterator[tuple[Path, l
             lock = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
             stack.callback(os.close, lock)
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            backups = []
             for path in folder.iterdir():
-                if match := re.fullmatch(name, path.name):
-                    backups.append((int(match[1]), path))
-                elif re.fullmatch(rf"\.{name}-[0-9a-f]+", path.name):  # from `put_in_place` in a run that was killed
+                if re.fullmatch(rf"\.{cluster}{_NAME}-[0-9a-f]+", path.name):  # `put_in_place` in a run that was killed
                     path.unlink()
-        backups.sort(reverse=True)
-        serial = backups[0][0] + 1 if backups else 1
-        expired = [path for _, path in backups[keep - 1 :]]
+        files = files_in(folder, cluster)[::-1]
+        serial = _serial_of(files[0]) + 1 if files else 1
+        ends = [0, *(at + 1 for at, path in enumerate(files) if path.suffix == FULL)]
+        expired = files[ends[keep - 1] :] if keep is not None and keep <= len(ends) else []
         yield folder / f"{cluster}-{serial:06}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.backup", expired
         with _explained(folder):
             for path in expired:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path as FilePath
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
@@ -28,6 +28,8 @@ from quorate.messages.tree import Path
 from quorate.objects.code.archive import IMPORTS_END, version_of
 from quorate.services.registry import describe
 from quorate.services.upgrades import versions_named_in
+
+_Reader = TypeVar("_Reader", bound=BackupReader)
 
 
 class Anchor(NamedTuple):
@@ -144,7 +146,7 @@ def anchor_of(reader: BackupReader, keys: FilePath | None, wanted_fingerprint: s
     own = fingerprint(reader.configuration)
     if keys is not None:
         configuration = configuration_at(keys)
-        _compare(reader, configuration, keys)
+        compare(reader, configuration, keys)
         return Anchor(configuration, f"the public keys in {keys}", member_folder_of(keys))
     if wanted_fingerprint is None:
         raise ConfigurationError(
@@ -156,7 +158,7 @@ def anchor_of(reader: BackupReader, keys: FilePath | None, wanted_fingerprint: s
     return Anchor(reader.configuration, "the public keys in the file, whose fingerprint was given")
 
 
-def _compare(reader: BackupReader, configuration: ClusterConfiguration, keys: FilePath) -> None:
+def compare(reader: BackupReader, configuration: ClusterConfiguration, keys: FilePath | str) -> None:
     """Raise BackupRefused if the backup's cluster, replicas or service do not match *configuration*."""
     theirs = reader.configuration
     if theirs.cluster_id != configuration.cluster_id:
@@ -180,14 +182,35 @@ def vouches_for(known: ClusterConfiguration, other: ClusterConfiguration) -> boo
 
 
 @contextmanager
-def open_backup(path: FilePath) -> Iterator[BackupReader]:
+def open_as(kind: type[_Reader], path: FilePath) -> Iterator[_Reader]:
     """Open a backup and read its header. Raises ConfigurationError if it is unreadable or not a backup."""
     try:
         file = path.open("rb")
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror}; name a backup's file") from error
     with file:
-        yield BackupReader(file, str(path))
+        yield kind(file, str(path))
+
+
+def open_backup(path: FilePath) -> AbstractContextManager[BackupReader]:
+    """Open a full backup, as `open_as` does."""
+    return open_as(BackupReader, path)
+
+
+def check_signatures(reader: BackupReader, anchor: Anchor) -> tuple[list[int], Uncertified | None]:
+    """Verify a file's certificate and supplement. Returns the checkpoint's signers, and the batches after it."""
+    theirs = reader.configuration
+    believed = theirs if vouches_for(anchor.configuration, theirs) else anchor.configuration
+    believed = replace(believed, cluster_id=anchor.configuration.cluster_id, incarnation=theirs.incarnation)
+    _, _, epochs = _tables_of(reader)
+    voucher, description = Voucher(believed), reader.description
+    try:
+        tail = _check_supplement(reader, believed)
+        check = voucher.require_quorum if tail is None else voucher.signers
+        signers = check(description.target, epochs, description.certificate)
+    except BackupRefused as error:
+        raise reader.refused(f"{error}, by {anchor.source}") from None
+    return signers, tail
 
 
 def verify(
@@ -198,16 +221,8 @@ def verify(
 
     Raises BackupRefused."""
     theirs = reader.configuration
-    believed = theirs if vouches_for(anchor.configuration, theirs) else anchor.configuration
-    believed = replace(believed, cluster_id=anchor.configuration.cluster_id, incarnation=theirs.incarnation)
-    clients, sessions, epochs = _tables_of(reader)
-    voucher, description = Voucher(believed), reader.description
-    try:
-        tail = _check_supplement(reader, believed)
-        check = voucher.require_quorum if tail is None else voucher.signers
-        signers = check(description.target, epochs, description.certificate)
-    except BackupRefused as error:
-        raise reader.refused(f"{error}, by {anchor.source}") from None
+    signers, tail = check_signatures(reader, anchor)
+    clients, sessions, _ = _tables_of(reader)
     leaves = size = keys = 0
     count_keys = describe(theirs.service).count_keys
     version, has_versions = reader.supplement.first_version, classes.has_versions(theirs.service)

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final, Literal, NamedTuple
 
@@ -14,23 +13,35 @@ from rich.console import Console
 from rich.progress import Progress, TextColumn
 
 from quorate.admin import refounding
-from quorate.admin.monitors import load_requester
+from quorate.admin.backups import Backups
 from quorate.admin.newcomers import retiring_former
-from quorate.admin.standing import describe_group
 from quorate.auth.files import is_empty
 from quorate.backup.certificate import fingerprint
-from quorate.backup.classes import has_versions, sources_of
 from quorate.backup.file import BackupReader
-from quorate.backup.live import PAUSE_SECONDS, LiveBackup, Result, Tell
+from quorate.backup.history.playback import Moment, PastRestorer
 from quorate.backup.live import Progress as Step
+from quorate.backup.live import Tell
 from quorate.backup.offline import back_up_folders, is_replicas_folder
 from quorate.backup.place import put_in_place
 from quorate.backup.repair import execute_batches
-from quorate.backup.restore import Choices, Restored, Restorer, Wanted
+from quorate.backup.restore import Choices, Restorer, Wanted
 from quorate.backup.rotation import rotating
-from quorate.backup.supplement import Supplement
-from quorate.backup.trust import authorities_in, is_believed
-from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
+from quorate.backup.trust import is_believed
+from quorate.backup.verification import Anchor, anchor_of, configuration_at, open_backup, verify
+from quorate.cli.common.archives import GAP, end_of, parse_moment, replaying, span_until, verify_folder
+from quorate.cli.common.backup_reports import (
+    is_all_certified,
+    print_next_steps,
+    print_restored,
+    print_summary,
+    report_backup,
+    report_increment,
+    restored_as_object,
+    size_text,
+    summary_as_object,
+    vouchers,
+    warn,
+)
 from quorate.cli.common.directory import (
     DEFAULT_HELP,
     ClusterCommand,
@@ -47,16 +58,12 @@ from quorate.cli.common.reading_bar import reading_bar
 from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
 from quorate.cli.init import addresses_of
-from quorate.client.aio import connect
-from quorate.core.quorum import quorums_of
 from quorate.errors import BackupRefused, ConfigurationError
-from quorate.folders.folder import AUTHORITY_FOLDER, client_folder_of
+from quorate.folders.folder import AUTHORITY_FOLDER
+from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.messages.protocol import REPLICAS_MAX
-from quorate.monitor.survey import class_version_of
 from quorate.wording import counted
 
-_KILOBYTE: Final = 1000
-_VERSION_SECONDS: Final = 2.0
 _ONLY_STABLE: Final = (
     "what was acknowledged after this checkpoint is missing; to have it too, stop the replicas and back up their "
     "folders, those that they ran from: quorate backup replica-* FILE"
@@ -85,6 +92,12 @@ _fingerprint = click.option(
     help="FILE is a folder: add a backup of the running cluster, verify it, and then remove all but the last N.",
 )
 @click.option(
+    "--incremental",
+    is_flag=True,
+    help="FILE is a folder: add the batches since its last file. It needs the setting history_bytes.",
+)
+@click.option("--full-after", type=Seconds(), help="With --incremental: make a full backup if the last is this old.")
+@click.option(
     "--from",
     "source",
     type=click.IntRange(min=0),
@@ -111,6 +124,8 @@ def backup(
     stable: bool,
     may_replace: bool,
     keep: int | None,
+    incremental: bool,
+    full_after: float | None,
     source: int | None,
     execute: bool,
     timeout: float,
@@ -132,95 +147,82 @@ def backup(
     Example:  quorate backup quorate-data shop.backup
               quorate backup quorate-data/replica-* shop.backup
               quorate backup quorate-data backups --keep 7
+              quorate backup quorate-data backups --incremental
 
     Exit codes: 0 done; 1 it was refused, or timed out; 2 DIRECTORY or FILE is wrong; 7 made for a repair, but some
-    results differ from the acknowledged ones.
+    results differ from the acknowledged ones; 8 the folder's history has a gap, and a full backup was made.
     """
     directory = directories[0]
     is_offline = len(directories) > 1 or is_replicas_folder(directory)
-    _check_options(is_offline, keep is not None, stable or may_replace, source is not None or execute)
-    with (
-        signals_as_ctrl_c(),
-        _destination(file, directory, keep) as (path, removed),
-        put_in_place(path, may_replace) as out,
-        _steps(not as_json) as tell,
-    ):
+    rotates = incremental or keep is not None
+    _check_options(is_offline, rotates, stable or may_replace, source is not None or execute)
+    if full_after is not None and not incremental:
+        raise ConfigurationError("--full-after needs --incremental")
+    if rotates:
+        _add_to_folder(directory, file, keep, incremental, full_after, timeout, as_json)
+        return
+    with signals_as_ctrl_c(), put_in_place(file, may_replace) as out, _steps(not as_json) as tell:
         if is_offline:
             result = back_up_folders(directories, out, tell, ask_passphrase, source)
-            result = execute_batches(result, out, path) if execute else result
+            result = execute_batches(result, out, file) if execute else result
             directory = result.folder or directory
-            configuration = configuration_at(directory)
+            anchor = Anchor(configuration_at(directory), f"the public keys in {directory}")
         else:
-            configuration = load_requester(directory, ask_passphrase)[1]
-            result = asyncio.run(_back_up(directory, out, tell, timeout, stable))
+            backups = Backups(directory, ask_passphrase, tell, timeout)
+            result, anchor = backups.full(out, stable), backups.anchor
         out.seek(0)
-        anchor = Anchor(configuration, f"the public keys in {directory}")
-        summary = verify(BackupReader(out, str(path)), anchor, _nothing, lambda position: None)
+        summary = verify(BackupReader(out, str(file)), anchor, _nothing, lambda position: None)
     remarks = (*result.remarks, *([_ONLY_STABLE] if stable and not is_offline else []))
-    _report_backup(path, summary, anchor, result._replace(remarks=remarks), removed, as_json)
+    report_backup(file, summary, anchor, result._replace(remarks=remarks), [], as_json)
     exit_if_different(result.different, as_json)
+
+
+def _add_to_folder(
+    directory: Path,
+    folder: Path,
+    keep: int | None,
+    incremental: bool,
+    full_after: float | None,
+    timeout: float,
+    as_json: bool,
+) -> None:
+    cluster_id = configuration_at(directory).cluster_id
+    with signals_as_ctrl_c(), rotating(folder, cluster_id, keep) as (path, removed), _steps(not as_json) as tell:
+        backups, part = Backups(directory, ask_passphrase, tell, timeout), None
+        if incremental:
+            backups.require_history()
+            part = backups.increment(path, full_after)
+        if part is not None:
+            removed.clear()
+        else:
+            with put_in_place(path, may_replace=False) as out:
+                result = backups.full(out, stable=False)
+                out.seek(0)
+                summary = verify(reader := BackupReader(out, str(path)), backups.anchor, _nothing, lambda at: None)
+                if reader.configuration.settings.history_bytes and backups.gap is None and keep != 1:
+                    backups.increment(path, end=reader)
+    if part is not None:
+        report_increment(part, backups.liars, as_json)
+        return
+    result = result._replace(liars=sorted({*result.liars, *backups.liars}))
+    report_backup(path, summary, backups.anchor, result, removed, as_json, backups.gap)
+    if backups.gap is not None:
+        Terminal().warn(f"the history has a gap before this full backup: {backups.gap}")
+        raise SystemExit(GAP)
 
 
 def _check_options(is_offline: bool, rotates: bool, is_single: bool, repairs: bool) -> None:
     if rotates and (is_offline or is_single):
         raise ConfigurationError(
-            "--keep is for complete backups of a running cluster: name an administrator's folder, "
+            "--keep is for complete backups of a running cluster, as is --incremental: name an administrator's folder, "
             "without --stable or --replace"
         )
     if repairs and not is_offline:
         raise ConfigurationError("--from and --execute are for a stopped cluster: name the folders of its replicas")
 
 
-def _report_backup(
-    file: Path, summary: Summary, anchor: Anchor, result: Result, removed: list[Path], as_json: bool
-) -> None:
-    liars = result.liars
-    if as_json:
-        more = {"liars": liars, "remarks": result.remarks, "removed": list(map(str, removed))}
-        print_json({**_summary_as_object(file, summary), **more, **differences_as_json(result.different)})
-        return
-    say(f"{file}: {_size(summary.file_bytes)}, read back and verified; {_vouchers(summary)}")
-    _print_summary(summary, anchor, not summary.lacking_versions and not result.different)
-    say("Note the fingerprint down: it verifies this backup if all folders of the cluster are lost.")
-    if liars:
-        say(f"  {_replicas(liars)} sent data that does not match the signed checkpoint: see `quorate status`")
-    for remark in (*result.remarks, *(f"{old} was removed" for old in removed)):
-        say(f"note: {remark}")
-    _warn(summary, lacks_classes=True)
-
-
-def _destination(file: Path, directory: Path, keep: int | None) -> AbstractContextManager[tuple[Path, list[Path]]]:
-    """Return a context that yields the backup's path and the old backups that rotation removes."""
-    return nullcontext((file, [])) if keep is None else rotating(file, configuration_at(directory).cluster_id, keep)
-
-
 def _nothing(path: object, data: bytes) -> None:
     """Leaf callback for `verify` that discards the data."""
-
-
-async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable: bool) -> Result:
-    key_pair, configuration = load_requester(directory, ask_passphrase)
-    own = client_folder_of(directory).resolve()
-    members = [own, *(own.parent / configuration.name_of(one) for one in range(configuration.replica_count))]
-    supplement = Supplement(
-        sources=sources_of(configuration.service, members),
-        authorities=authorities_in(client_folder_of(directory), configuration),
-    )
-    async with connect(directory) as client:
-        if has_versions(configuration.service):  # the state names no version before the first call
-            supplement = replace(supplement, first_version=await class_version_of(client, _VERSION_SECONDS))
-        beside = None if supplement == Supplement() else (supplement, key_pair)
-        while True:  # after a change of members or settings, other signatures vouch for checkpoints
-            known = client.configuration
-            making = asyncio.ensure_future(LiveBackup(client, tell, timeout, beside).run(out, stable))
-            while not making.done() and client.configuration is known:
-                await asyncio.wait([making], timeout=PAUSE_SECONDS)
-            if client.configuration is known:
-                return making.result()
-            making.cancel()
-            await asyncio.gather(making, return_exceptions=True)
-            out.seek(0)
-            out.truncate()
 
 
 @click.command("verify")
@@ -235,6 +237,8 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     A quorum certifies the checkpoint. A backup from folders also has the batches after it, for which only the replicas
     of those folders vouch.
 
+    If FILE is a folder of backups and increments, check them all, and print the spans that can be restored.
+
     Use --keys or --fingerprint to say whose signatures you trust. The keys in the file alone prove nothing. With --keys
     the addresses and settings in the file are not checked, and `quorate restore` takes them from that folder.
 
@@ -246,17 +250,20 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     """
     if keys is None and wanted is None and holds_cluster(default_directory()):
         keys = Path(default_directory())
+    if file.is_dir():
+        verify_folder(file, keys, wanted, as_json)
+        return
     with open_backup(file) as reader, reading_bar("verifying", reader.size, not as_json) as tell:
         anchor = anchor_of(reader, keys, wanted)
         summary = verify(reader, anchor, _nothing, tell)
-    if certified and not _is_all_certified(summary):
-        raise BackupRefused(f"{file}: not all of it is certified: {_vouchers(summary)}")
+    if certified and not is_all_certified(summary):
+        raise BackupRefused(f"{file}: not all of it is certified: {vouchers(summary)}")
     if as_json:
-        print_json(_summary_as_object(file, summary))
+        print_json(summary_as_object(file, summary))
         return
-    say(f"{file}: intact; {_vouchers(summary)}")
-    _print_summary(summary, anchor, not summary.lacking_versions)
-    _warn(summary, lacks_classes=True)
+    say(f"{file}: intact; {vouchers(summary)}")
+    print_summary(summary, anchor, not summary.lacking_versions)
+    warn(summary, lacks_classes=True)
 
 
 @click.command("restore", cls=ClusterCommand)
@@ -284,6 +291,15 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     type=click.Path(path_type=Path),
     help="Restore the one replica in DIRECTORY, with this endorsed file from `quorate found --backup`.",
 )
+@click.option(
+    "--before",
+    type=parse_moment,
+    metavar="NUMBER-OR-TIME",
+    help="FILE is a folder with increments: stop before this batch, or a time such as 2027-03-13T14:07:12Z.",
+)
+@click.option(
+    "--live", is_flag=True, help="With --before, make a cluster that replaces the old one, not a private copy."
+)
 @click.option("--certified", is_flag=True, help="Restore only the quorum-signed checkpoint, without later batches.")
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
 @click.option("--adopt", is_flag=True, help="Continue with the service's current code, even if results differ.")
@@ -296,6 +312,8 @@ def restore(
     wanted: str | None,
     may_replace: bool,
     cluster: Path | None,
+    before: Moment | None,
+    live: bool,
     certified: bool,
     skip: tuple[int, ...],
     adopt: bool,
@@ -311,6 +329,9 @@ def restore(
     Clients keep their keys, and need the new cluster.toml. The client in DIRECTORY becomes an administrator. Everything
     written after the backup is lost.
 
+    FILE may be the folder of `quorate backup --incremental`. With --before, a new DIRECTORY becomes a private copy that
+    can run beside the cluster: one replica on a free local port, whose clock stands still so that nothing expires.
+
     With --cluster each member restores its own replica, and --fingerprint is that of the new cluster.
 
     For replicated classes, run the command in the folder where their module belongs: their source is restored there.
@@ -318,17 +339,26 @@ def restore(
     \b
     Example:  quorate restore shop.backup shop --replace
               quorate restore shop.backup new-shop --keys shop/client --port-base 7200
+              quorate restore backups past --keys shop --before 2350
 
     Exit codes: 0 done; 1 the backup is damaged or not vouched for; 2 a file, a folder or an option is wrong, or the
     cluster runs; 7 made with --adopt, but some results differ from the acknowledged ones.
     """
     options = _NewFolderOptions(**new)
+    if (before or live) and not file.is_dir():
+        raise ConfigurationError(
+            f"{file} is no folder: --before and --live need that of `quorate backup --incremental`"
+        )
+    if file.is_dir() and (cluster or certified or skip or adopt):
+        raise ConfigurationError("--cluster, --certified, --skip and --adopt are for one backup: name its file")
     if cluster is not None:
         _restore_own(file, directory, cluster, wanted, as_json, others=(*options, keys, certified, skip, adopt))
     elif is_replicas_folder(directory):
         raise ConfigurationError(
             f"{directory} is a replica's folder: name the folder of a whole cluster, or give --cluster"
         )
+    elif file.is_dir():
+        _restore_past(file, directory, keys, wanted, may_replace, before, live, options, as_json)
     else:
         _restore_all(file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), options, as_json)
 
@@ -343,11 +373,7 @@ def _restore_all(
     options: _NewFolderOptions,
     as_json: bool,
 ) -> None:
-    exists = directory.is_dir() and not is_empty(directory)
-    if exists and any(options):
-        raise ConfigurationError(f"{directory} has its keys, addresses and settings: omit the options for a new folder")
-    if exists and keys is None and wanted is None:
-        keys = directory
+    exists, keys = _target(directory, keys, wanted, options)
     with signals_as_ctrl_c(), open_backup(file) as reader, reading_bar("restoring", reader.size, not as_json) as tell:
         anchor = anchor_of(reader, keys, wanted)
         restorer = Restorer(reader, anchor, tell, ask_passphrase, choices)
@@ -356,14 +382,71 @@ def _restore_all(
             with retiring_former(directory):
                 restored = restorer.into_cluster(directory, may_replace)
         else:
-            restored = restorer.into_new_folder(directory, _wanted(reader, anchor, options))
+            restored = restorer.into_new_folder(directory, _wanted(anchor, options))
     if as_json:
-        print_json(_restored_as_object(file, restored))
+        print_json(restored_as_object(file, restored))
     else:
-        _print_restored(file, restored, anchor, not exists)
+        print_restored(file, restored, anchor, not exists)
         if choices.is_certified_only and reader.supplement.tail is not None and reader.supplement.tail.batches:
             say("WARNING: --certified left out the batches after the checkpoint, which may have been acknowledged")
     exit_if_different(restored.different, as_json)
+
+
+def _target(
+    directory: Path, keys: Path | None, wanted: str | None, options: _NewFolderOptions
+) -> tuple[bool, Path | None]:
+    """Return whether *directory* holds a cluster, and the keys to trust."""
+    exists = directory.is_dir() and not is_empty(directory)
+    if exists and any(options):
+        raise ConfigurationError(f"{directory} has its keys, addresses and settings: omit the options for a new folder")
+    if exists and keys is None and wanted is None:
+        keys = directory
+    return exists, keys
+
+
+def _restore_past(
+    folder: Path,
+    directory: Path,
+    keys: Path | None,
+    wanted: str | None,
+    may_replace: bool,
+    before: Moment | None,
+    live: bool,
+    options: _NewFolderOptions,
+    as_json: bool,
+) -> None:
+    exists, keys = _target(directory, keys, wanted, options)
+    is_private = before is not None and not live and not exists
+    with signals_as_ctrl_c(), replaying(folder, keys, wanted, has_bar=not as_json) as archive:
+        moment = (before or end_of(archive))._replace(place=None)
+        span = span_until(archive, moment)
+        restorer = PastRestorer(archive, span, moment, ask_passphrase)
+        if exists:
+            with retiring_former(directory):
+                restored = restorer.into_cluster(directory, may_replace)
+        else:
+            restored = restorer.into_new_folder(
+                directory, (_private if is_private else _wanted)(archive.anchor, options)
+            )
+    if as_json:
+        more = {"last_sequence_number": restorer.last, "time": restorer.last_time, "is_private": is_private}
+        print_json(restored_as_object(span[0].path, restored) | more)
+        return
+    say(f"{directory}: restored and verified up to batch {restorer.last}, {iso_time(restorer.last_time)}")
+    if is_private:
+        say("It is a private copy. Its clock stands still, so nothing expires and no timer fires.")
+        for replica in restored.cluster.replicas():
+            say(f"  start it: quorate replica {replica}")
+        say(f"  read it as the client {restored.cluster.client()}")
+    else:
+        print_next_steps(restored, not exists)
+
+
+def _private(anchor: Anchor, options: _NewFolderOptions) -> Wanted:
+    wanted = _wanted(anchor, options._replace(replicas=options.replicas or len(options.hosts) or 1))
+    if not options.hosts and not options.port_base:
+        wanted = wanted._replace(addresses=[(LOOPBACK, port) for port in free_ports(len(wanted.addresses))])
+    return wanted._replace(settings=replace(wanted.settings, history_bytes=0, recovery_interval_ms=0), is_frozen=True)
 
 
 def _restore_own(
@@ -375,7 +458,7 @@ def _restore_own(
         replica, first = refounding.restore(file, folder, cluster, wanted, Terminal(as_json))
     begun = fingerprint(replica.configuration)
     if as_json:
-        more = {"backup": _summary_as_object(file, first.summary), **differences_as_json(first.different)}
+        more = {"backup": summary_as_object(file, first.summary), **differences_as_json(first.different)}
         print_json({"directory": str(folder), "fingerprint": begun, **more})
     else:
         say(f"{folder} begins with {file}, in the cluster with the fingerprint {begun}")
@@ -394,7 +477,7 @@ class _NewFolderOptions(NamedTuple):
     authority: Path | None
 
 
-def _wanted(reader: BackupReader, anchor: Anchor, options: _NewFolderOptions) -> Wanted:
+def _wanted(anchor: Anchor, options: _NewFolderOptions) -> Wanted:
     configuration = anchor.configuration
     addresses = [(member.host, member.port) for member in configuration.replicas]
     if options.replicas or options.hosts or options.port_base:
@@ -422,93 +505,6 @@ def _old_authority(anchor: Anchor, named: Path | None) -> Path | None:
     return beside if is_believed(beside, anchor.folder, anchor.configuration) else None
 
 
-# Text output
-
-
-def _is_all_certified(summary: Summary) -> bool:
-    return summary.is_certified and summary.last == summary.sequence_number
-
-
-def _vouchers(summary: Summary) -> str:
-    """Describe which replicas signed the checkpoint, and which supplied the later batches."""
-    if summary.tail is None or _is_all_certified(summary):
-        return f"signed by {_replicas(summary.signers)}"
-    folders = f"only the folders of {_replicas(summary.tail.read_from)}"
-    if not summary.is_certified:
-        return f"no quorum certifies it, {folders} vouch for it"
-    return f"its checkpoint is signed by {_replicas(summary.signers)}; {folders} vouch for what follows it"
-
-
-def _warn(summary: Summary, lacks_classes: bool) -> None:
-    if summary.may_be_missing is not None:
-        say(f"WARNING: {summary.may_be_missing}")
-    service = summary.configuration.service
-    for version in summary.lacking_versions if lacks_classes else ():
-        remedy = "copy a replica's `versions` into the client's folder or a rescued one, and back up again"
-        say(f"WARNING: it lacks version {version} of {service}.py: {remedy}. An auditor's backup never has sources")
-
-
-def _print_summary(summary: Summary, anchor: Anchor, is_all_used: bool) -> None:
-    """Print a backup's summary. *is_all_used* says whether every batch can be, or was, replayed unchanged."""
-    configuration = summary.configuration
-    say(f"  checked with     {summary.source}")
-    if anchor.configuration.incarnation != configuration.incarnation:
-        say(f"  incarnation      {configuration.incarnation}; the cluster has another one by now")
-    say(f"  cluster          {describe_group(configuration.replica_count)}; service {configuration.service}")
-    say(f"  sequence number  {summary.sequence_number:,}")
-    say(f"  time             {iso_time(summary.time)}")
-    held = counted(summary.keys, "key") + ", " if summary.keys is not None else ""
-    say(f"  state            {held}{_size(summary.state_bytes)} in {counted(summary.leaves, 'partition')}")
-    live = sum(not row.revoked_at for row in summary.clients)
-    say(f"  clients          {counted(live, 'client')}, {counted(summary.sessions, 'open session')}")
-    say(f"  digest           {summary.digest.hex()}")
-    if summary.tail is not None and summary.tail.batches:
-        batches = "1 batch" if summary.tail.batches == 1 else f"{summary.tail.batches:,} batches"
-        operations = counted(summary.tail.operations, "operation")
-        say(f"  after all that   {batches} with {operations}, up to sequence number {summary.last:,}; not certified")
-    if summary.tail is not None and summary.may_be_missing is None and is_all_used:
-        witnesses = _replicas(summary.tail.witnesses)
-        say(f"  complete         by the folders of {witnesses}: all that was acknowledged until then")
-    if summary.version is not None:
-        say(f"  classes          version {summary.version}; the source of {counted(len(summary.versions), 'version')}")
-    say(f"  fingerprint      {fingerprint(configuration)}")
-
-
-def _print_restored(file: Path, restored: Restored, anchor: Anchor, is_new: bool) -> None:
-    cluster = restored.cluster
-    say(f"{cluster.path}: restored from {file}, which is intact; {_vouchers(restored.summary)}")
-    _print_summary(restored.summary, anchor, not restored.skipped and not restored.different)
-    say(f"  begins with      digest {restored.digest.hex()[:16]}…, equal at all replicas")
-    if restored.administrator is not None:
-        say(f"{cluster.client()} was added as the administrator {restored.administrator}; one approval is enough")
-    for name in restored.left_out:
-        say(f"client {name} may use the cluster, but cannot be written into cluster.toml: its prefixes do not fit")
-    if restored.module is not None:
-        say(f"{restored.module} was made from the backup")
-    what = "folder" if is_new else "folder, with `storage` and the new `cluster.toml`,"
-    say(f"Nothing of the old cluster may run. On other machines, put each {what} in the place of the old one:")
-    for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):
-        say(f"  {folder}  replica {replica_id} at {member.address}; start it: quorate replica {folder}")
-    taken = "cluster.toml and authority.pem" if restored.has_new_authority else "cluster.toml"
-    say(f"Clients and gateways keep their other files, and take the new {taken} from {cluster.client()}.")
-    _warn(restored.summary, lacks_classes=False)
-    for number in restored.skipped:
-        say(f"WARNING: --skip left out batch {number}: if it was acknowledged, what it did is missing")
-
-
-def _replicas(ids: list[int]) -> str:
-    return ("replica " if len(ids) == 1 else "replicas ") + ", ".join(map(str, ids))
-
-
-def _size(count: int) -> str:
-    size = float(count)
-    for unit in ("bytes", "kB", "MB"):
-        if size < _KILOBYTE:
-            return f"{size:.3g} {unit}" if unit != "bytes" else counted(count, "byte")
-        size /= _KILOBYTE
-    return f"{size:,.1f} GB"
-
-
 @contextmanager
 def _steps(visible: bool) -> Iterator[Tell]:
     """Yield a callback that shows progress on standard error, if that is a terminal."""
@@ -518,58 +514,7 @@ def _steps(visible: bool) -> Iterator[Tell]:
         task = progress.add_task("asking the cluster")
 
         def tell(step: Step) -> None:
-            size = f": {counted(step.nodes, 'piece')}, {_size(step.written)}" if step.nodes else ""
+            size = f": {counted(step.nodes, 'piece')}, {size_text(step.written)}" if step.nodes else ""
             progress.update(task, description=step.what + size)
 
         yield tell
-
-
-# JSON output
-
-
-def _summary_as_object(file: Path, summary: Summary) -> dict[str, object]:
-    configuration = summary.configuration
-    quorums = quorums_of(configuration.replica_count)
-    return {
-        "file": str(file),
-        "checked_with": summary.source,
-        "n": configuration.replica_count,
-        "f": quorums.faults,
-        "quorum": quorums.quorum,
-        "signers": summary.signers,
-        "cluster_id": configuration.cluster_id,
-        "incarnation": configuration.incarnation,
-        "service": configuration.service,
-        "sequence_number": summary.sequence_number,
-        "digest": summary.digest.hex(),
-        "time": summary.time,
-        "keys": summary.keys,
-        "leaves": summary.leaves,
-        "state_bytes": summary.state_bytes,
-        "clients": sum(not row.revoked_at for row in summary.clients),
-        "sessions": summary.sessions,
-        "file_bytes": summary.file_bytes,
-        "fingerprint": fingerprint(configuration),
-        "is_checkpoint_certified": summary.is_certified,
-        "uncertified": None if summary.tail is None else summary.tail._asdict(),
-        "last_sequence_number": summary.last,
-        "may_be_missing": summary.may_be_missing,
-        "class_version": summary.version,
-        "class_sources": summary.versions,
-        "class_sources_lacking": summary.lacking_versions,
-    }
-
-
-def _restored_as_object(file: Path, restored: Restored) -> dict[str, object]:
-    return {
-        "directory": str(restored.cluster.path),
-        "cluster_id": restored.cluster.configuration.cluster_id,
-        "incarnation": restored.cluster.configuration.incarnation,
-        "digest": restored.digest.hex(),
-        "administrator": restored.administrator,
-        "left_out": restored.left_out,
-        "has_new_authority": restored.has_new_authority,
-        "skipped": restored.skipped,
-        **differences_as_json(restored.different),
-        "backup": _summary_as_object(file, restored.summary),
-    }

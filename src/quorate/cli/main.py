@@ -93,6 +93,7 @@ GROUPS: Final = {
         "backup": _Command("quorate.cli.backup:backup", "Write a signed backup of a cluster to a file."),
         "verify": _Command("quorate.cli.backup:verify_backup", "Check a backup, without a cluster."),
         "restore": _Command("quorate.cli.backup:restore", "Restore a cluster from a backup."),
+        "history": _Command("quorate.cli.history:history", "List who did what, from incremental backups."),
     },
     "Test the protocol": {
         "sim": _Command("quorate.cli.laboratory.sim:sim", "Run deterministic simulations with faults."),

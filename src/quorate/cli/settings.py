@@ -45,7 +45,7 @@ def settings(options: Options, as_json: bool, changes: tuple[str, ...]) -> None:
         wanted = dict(map(parse_setting, changes))
         if wanted.get("early_proposals"):  # replicas cannot tell the release of a client
             click.echo("WARNING: clients and gateways of Quorate 0.3 cannot connect with early_proposals on", err=True)
-        for name in filter(wanted.get, ("multi_party", "call_cpu_ms")):
+        for name in filter(wanted.get, ("multi_party", "call_cpu_ms", "history_bytes")):
             click.echo(f"WARNING: clients and gateways before Quorate 0.5 cannot connect with {name} on", err=True)
         run_change(change_settings(options, wanted), as_json)
         return

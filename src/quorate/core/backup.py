@@ -14,6 +14,7 @@ from quorate.core.ports import Opened
 from quorate.core.state import HeldCheckpoint
 from quorate.core.vouchers import Target
 from quorate.messages.codec import decode, decode_envelope
+from quorate.messages.history import HISTORY, PART_BYTES
 from quorate.messages.protocol import BackupAnswer, BackupPieces, Checkpoint, FetchBackup
 
 READER: Final = -1
@@ -27,6 +28,9 @@ def on_fetch_backup(core: Core, opened: Opened) -> None:
     if not core.tables.may_audit(message.client):
         admission.note_refusal(core, "FetchBackup", admission.NO_ADMINISTRATOR, message.client.hex()[:8])
         refuse(core, message, BackupAnswer.NO_ADMINISTRATOR)
+        return
+    if len(message.paths) == 1 and message.paths[0][:-1] == (HISTORY,):
+        give_history(core, message)
         return
     sequence_number = message.sequence_number or core.log.low_watermark
     held = core.checkpoints.held.get(sequence_number)
@@ -68,6 +72,21 @@ def give(core: Core, message: FetchBackup, sequence_number: int, held: HeldCheck
         message.client, message.nonce, sequence_number, found.paths, BackupAnswer.GIVEN, core.replica_id
     )
     core.reply(given, found.pieces)
+
+
+def give_history(core: Core, message: FetchBackup) -> None:
+    """BACKUP-3: send a part of a stored interval. It shares the backups' rate limit, but pins no checkpoint."""
+    if not allowance.may_answer(core, READER):
+        refuse(core, message, BackupAnswer.BUSY)
+        return
+    after, paths = message.sequence_number, message.paths
+    data = None if core.history is None else core.history.read(after, paths[0][-1])
+    allowance.charge(core, READER, 1, PART_BYTES if data is None else len(data))  # a miss may scan a whole segment
+    if data is None:
+        refuse(core, message, BackupAnswer.NOT_HELD)
+    else:
+        given = BackupPieces(message.client, message.nonce, after, paths, BackupAnswer.GIVEN, core.replica_id)
+        core.reply(given, (data,))
 
 
 def vouching_for(core: Core, target: Target) -> tuple[bytes, ...]:

@@ -11,8 +11,10 @@ from quorate.core.state import Frozen, HeldCheckpoint, Mode
 from quorate.core.tables import TablesSnapshot, encode_snapshot
 from quorate.errors import require
 from quorate.messages.digests import checkpoint_digest
+from quorate.messages.history import History, Interval
 from quorate.messages.protocol import Checkpoint
 from quorate.messages.records import CheckpointRecord, Forget, StableRecord
+from quorate.messages.skips import Skip
 
 STUCK_ROUNDS_MAX: Final = 5
 """Maximum number of STATUS rounds without progress before a replica starts a state transfer."""
@@ -56,6 +58,8 @@ def newest(core: Core) -> tuple[int, TablesSnapshot]:
 def take(core: Core, sequence_number: int) -> None:
     """CP-1: freeze the state every K sequence numbers. It may be hashed while more is executed."""
     require(core.checkpoints.hashing is None, "a checkpoint is taken when the one before is hashed")
+    if core.history is not None:
+        keep_history(core, core.history, sequence_number)
     for closed in core.tables.close_idle_sessions(sequence_number - core.settings.checkpoint_interval):
         core.large_results.drop(closed)
     for trimmed in core.tables.trim_results():
@@ -64,6 +68,16 @@ def take(core: Core, sequence_number: int) -> None:
     core.checkpoints.hashing = (sequence_number, frozen)
     core.guard.unfrozen = sequence_number
     freeze(core, sequence_number)
+
+
+def keep_history(core: Core, history: History, last: int) -> None:
+    """BACKUP-3: store the batches since the previous checkpoint."""
+    after, tables = newest(core)
+    decided = core.log.decided_batches(after, last)
+    numbered, is_skipped = enumerate(decided, after + 1), core.guard.attempts.is_skipped
+    skipped: dict[int, Skip] = {at: skip for at, (digest, _) in numbered if (skip := is_skipped(at, digest))}
+    if len(decided) == last - after:
+        history.keep(Interval(after, tables.seed, last, core.tables.seed, skipped), [data for _, data in decided])
 
 
 def freeze(core: Core, sequence_number: int) -> bool:

@@ -47,6 +47,7 @@ from quorate.core.tables import ReplicatedTables
 from quorate.core.vouchers import Target
 from quorate.core.waiting import WaitingReads, WaitingRequests
 from quorate.errors import AuthenticationFailed
+from quorate.messages.history import History
 from quorate.messages.protocol import (
     BackupPieces,
     Commit,
@@ -163,6 +164,7 @@ class Core:
         self.pins: dict[int, tuple[int, int, int]] = {}
         """Checkpoints pinned for state transfers, by peer: (sequence number, start time, expiry time)."""
         self.backlog = Backlog()
+        self.history: History | None = None
         self.log_sources: dict[int, int] = {}
         """The peers that retain the batches after the checkpoint being fetched, each mapped to that checkpoint's
         sequence number (ST-9)."""

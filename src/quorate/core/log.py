@@ -319,6 +319,11 @@ class MessageLog:
         past = self.history.get(sequence_number)
         return None if past is None else past.digest
 
+    def decided_batches(self, after: int, last: int) -> list[tuple[bytes, bytes]]:
+        """The digest and encoding of each decided batch that is held, from *after* + 1 to *last*."""
+        digests = filter(None, map(self.decided_digest, range(after + 1, last + 1)))
+        return [(batch.digest, batch.data) for batch in filter(None, map(self.batch, digests))]
+
     def is_history_bounded(self) -> bool:
         """Whether the history is within its length and byte limits, and its byte count is correct."""
         if len(self.history) > self.window:

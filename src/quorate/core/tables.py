@@ -42,6 +42,11 @@ CLIENT_BYTES_MAX: Final = 64 * KEPT_BYTES_MAX
 GENESIS_SEED: Final = sha256(b"quorate seed").digest()
 
 
+def next_seed(seed: bytes, sequence_number: int, digest: bytes) -> bytes:
+    """Extend the hash chain over all batches, which also seeds the services' random numbers."""
+    return sha256(seed + sequence_number.to_bytes(8, "big") + digest).digest()
+
+
 class SessionRow(Struct, array_like=True):
     """A session's last executed request and its reply."""
 
@@ -183,7 +188,7 @@ class ReplicatedTables:
     def advance(self, proposed_time: int, sequence_number: int, digest: bytes) -> None:
         """Advance the agreed time (TIME-1, TIME-3) and the seed at the start of a batch."""
         self.agreed_time = self.agreed_time.after(proposed_time, self.state_format)
-        self.seed = sha256(self.seed + sequence_number.to_bytes(8, "big") + digest).digest()
+        self.seed = next_seed(self.seed, sequence_number, digest)
 
     def disk_report(self, request: Request) -> DiskReport | None:
         """Return the disk report in a member's request, if the state format supports it."""

@@ -18,10 +18,10 @@ import tomllib
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final, Literal, NamedTuple, TypeVar
+from typing import Annotated, Any, Final, Literal, NamedTuple, TypeVar
 
 import msgspec
-from msgspec import Struct
+from msgspec import Meta, Struct
 
 from quorate.auth.certificates import AUTHORITY_FILE, Authority, write_certificate
 from quorate.auth.files import is_empty, is_free, new_folder, read_text, replace_file, write_new
@@ -73,6 +73,8 @@ class ReplicaSettings(Struct, frozen=True, forbid_unknown_fields=True):
     listen_host: str | None = None
     """The address to bind, if it differs from the advertised host."""
     format: int = FORMAT
+    frozen_at: Annotated[int, Meta(ge=0, lt=2**62)] | None = None
+    """In a private copy of a past state: the time at which the clock stands, in microseconds since 1970."""
 
 
 class FolderIdentity(NamedTuple):

@@ -52,6 +52,15 @@ def describe_exchange(service: str, operation: bytes, answer: bytes) -> tuple[st
     return printable(call), printable(result), has_failed
 
 
+def describe_operation(service: str, operation: bytes) -> str:
+    """An operation that has no result, on one line."""
+    printer = _Printer(_EXTRA_CHARACTERS + _CHARACTERS_PER_BYTE * len(operation))
+    try:
+        return printable((printer.calls if has_classes(service) else describe(service).show_operation)(operation))
+    except Exception:  # noqa: BLE001 - as in `describe_exchange`
+        return repr(operation)
+
+
 def _has_returned(answer: bytes) -> bool:
     try:
         return isinstance(decode_answer(answer), Returned)

@@ -30,6 +30,7 @@ from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.disk.attempts import Executing
 from quorate.runtime.disk.compiled_writer import CompiledKeeper
 from quorate.runtime.disk.durability import Found, find, go_on_with, storage_of
+from quorate.runtime.disk.history_writer import HistoryWriter
 from quorate.runtime.disk.results_file import ResultsFile
 from quorate.runtime.disk.space_watch import SpaceWatch
 from quorate.runtime.divergence.recorder import Recorder, attach_call_log
@@ -50,6 +51,7 @@ from quorate.runtime.reachability import Reachability
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
 from quorate.runtime.throttle import Throttle
+from quorate.storage.history import HISTORY_FOLDER, HistoryLog
 
 
 class Fittings:
@@ -90,6 +92,14 @@ class Fittings:
         """Called once the replica has loaded its storage and is listening."""
 
 
+class FrozenFittings(Fittings):
+    """For a copy of a past state: its wall clock stays at *time*, so nothing expires and no timer becomes due."""
+
+    def __init__(self, time: int) -> None:
+        super().__init__()
+        self.clock.wall = lambda: time  # type: ignore[method-assign]
+
+
 class Assembly:
     """The components of one replica, wired together but not started."""
 
@@ -122,7 +132,8 @@ class Assembly:
         self.credentials: Credentials | None = None
         """The TLS credentials, once the replica listens."""
         self.disk_probe: Final = DiskProbe(storage_of(folder))
-        self.space_watch: Final = SpaceWatch(folder, found, self.replica)
+        self.history: HistoryLog = self._keep_history(ended)
+        self.space_watch: Final = SpaceWatch(folder, found, self.replica, self.history)
         self.health: Final = self._health_checker(clock)
         self.proofs: Final = ProofHandler(folder, self.replica, self.authenticator, driver, self.telemetry)
         parts = Parts(folder, self.replica, self.authenticator, roster, refusals, driver, clock, found, self.health)
@@ -200,6 +211,12 @@ class Assembly:
         replay.calls = calls
         self.replica.core.replay = replay
         return results
+
+    def _keep_history(self, ended: Assembly | None) -> HistoryLog:
+        log = HistoryLog(storage_of(self.folder) / HISTORY_FOLDER) if ended is None else ended.history
+        if (limit := self.folder.configuration.settings.history_bytes) and self.found.keeper is not None:
+            self.replica.core.history = HistoryWriter(log, limit, self.found.keeper, self.telemetry)
+        return log
 
     def _driver(self, fittings: Fittings) -> Outlet:
         """Create the driver that performs the core's effects."""

@@ -26,7 +26,7 @@ from quorate.net.framing import results_max
 from quorate.net.links import Dialer, Identity, LinkLimits, Listener, Rate, listen
 from quorate.net.tls import Credentials, credentials_of
 from quorate.net.waiting import LOG_SECONDS, wait_for_address
-from quorate.runtime.assembly import Assembly, Fittings
+from quorate.runtime.assembly import Assembly, Fittings, FrozenFittings
 from quorate.runtime.disk.durability import let_recover
 from quorate.runtime.disk.file_watch import FileWatch
 from quorate.runtime.divergence.slow_call import write_slow_call
@@ -84,6 +84,8 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
         forget_left(folder)
         # Loaded once: the files may be invalid during a reconfiguration, while the loaded certificate stays valid.
         credentials = credentials_of(folder.path, folder.key_pair, folder.configuration)
+        if folder.settings.frozen_at is not None:
+            fittings = FrozenFittings(folder.settings.frozen_at)
         if not folder.has_left:
             folder = await _run_configurations(folder, fittings or Fittings(), credentials, end)
         if not end.done() and await _finishes_before(end, leave(folder, credentials)):

@@ -520,6 +520,7 @@ def test_the_files_of_an_older_cluster_name_the_setting_only_if_it_was_changed(s
     for default in (b',"operation_work_ms":1000', b',"checkpoint_bytes":33554432', b',"early_proposals":false'):
         older = older.replace(default, b"")
     older = older.replace(b',"once_bytes_per_client_max":1073741824', b"")
+    older = older.replace(b',"history_bytes":0', b"")
     assert configuration.as_json() == older.replace(b',"call_cpu_ms":0', b"")
 
 

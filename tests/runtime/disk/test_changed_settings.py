@@ -41,6 +41,7 @@ OTHER = {
     "multi_party": True,
     "once_bytes_per_client_max": 1024,
     "call_cpu_ms": 5000,
+    "history_bytes": 1 << 20,
     "waiting_requests_max": 16,
     "waiting_bytes_per_client_max": 2 << 20,
     "client_requests_per_second": 10,

@@ -37,10 +37,10 @@ def console(width: int | None = None) -> Console:
     return Console(width=width or _WIDTH, highlight=False, markup=False, emoji=False)
 
 
-def iso_time(microseconds: int) -> str:
+def iso_time(microseconds: int, precision: str = "seconds") -> str:
     """Format an agreed time as ISO 8601 in UTC, or as a number if it is out of range."""
     try:
-        return datetime.fromtimestamp(microseconds / 1_000_000, UTC).isoformat(timespec="seconds")
+        return datetime.fromtimestamp(microseconds / 1_000_000, UTC).isoformat(timespec=precision)
     except (OverflowError, ValueError, OSError):
         return f"{microseconds} µs since 1970"
 

@@ -12,7 +12,7 @@ from rich.progress import BarColumn, Progress, TextColumn
 @contextmanager
 def reading_bar(what: str, total: int, visible: bool) -> Iterator[Callable[..., None]]:
     """Show a progress bar for reading a file."""
-    console = Console(stderr=True)
+    console = Console(stderr=True, soft_wrap=True)
     hidden = not (visible and console.is_terminal)
     columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.percentage:>3.0f} %"))
     with Progress(*columns, console=console, disable=hidden, transient=True) as progress:

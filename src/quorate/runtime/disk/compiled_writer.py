@@ -5,15 +5,15 @@ from __future__ import annotations
 import asyncio
 import os
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future
-from typing import Any
+from typing import TypeVar
 
 from quorate.messages.records import Record
-from quorate.messages.rows import Change
-from quorate.messages.tree import Path
 from quorate.runtime.disk.disk_writer import VOTES, Keeper, States
 from quorate.storage.compiled_votes import CompiledJournal
+
+_Result = TypeVar("_Result")
 
 
 class CompiledKeeper(Keeper):
@@ -42,10 +42,10 @@ class CompiledKeeper(Keeper):
             self.is_listening = True
             asyncio.get_running_loop().add_reader(self.writer.fileno(), self._hear)
 
-    def keep_state(self, sequence_number: int, leaves: Mapping[Any, Change]) -> Future[list[Path]]:
-        """Write a checkpoint's state. Records that refer to it wait for the write."""
+    def before_checkpoint(self, write: Callable[[], _Result]) -> Future[_Result]:
+        """Run *write* in the state's thread. Later records that refer to a checkpoint wait for it."""
         self.writer.announce_state()
-        state = super().keep_state(sequence_number, leaves)
+        state = super().before_checkpoint(write)
         state.add_done_callback(self._end_state)
         return state
 
@@ -55,7 +55,7 @@ class CompiledKeeper(Keeper):
         self._unfinished.clear()
         asyncio.get_running_loop().remove_reader(self.writer.fileno())
 
-    def _end_state(self, state: Future[list[Path]]) -> None:
+    def _end_state(self, state: Future[_Result]) -> None:
         if not state.cancelled() and state.exception() is None:
             self.writer.state_written()
 

@@ -108,7 +108,7 @@ class Keeper:
         self._closing = Event()
         self._is_closed = False
         self._troubles: dict[str, str] = {}
-        self._newest_state: Future[list[TreePath]] | None = None
+        self._newest_state: Future[Any] | None = None
         self._next_look: asyncio.TimerHandle | None = None
         self._looks = 0
         """Number of scrub steps in progress."""
@@ -139,8 +139,11 @@ class Keeper:
     def keep_state(self, sequence_number: int, leaves: Mapping[Any, Change]) -> Future[list[TreePath]]:
         """Start writing a checkpoint's changed leaves. Once they are on disk, the future resolves to the paths of the
         leaves that the next write must include (`StateLog.write`)."""
-        loop = asyncio.get_running_loop()
-        self._newest_state = self._submit(self._writers[STATE], self._write_state, sequence_number, leaves, loop)
+        return self.before_checkpoint(partial(self._write_state, sequence_number, leaves, asyncio.get_running_loop()))
+
+    def before_checkpoint(self, write: Callable[[], _Result]) -> Future[_Result]:
+        """Run *write* in the state's thread. Later records that refer to a checkpoint wait for it."""
+        self._newest_state = self._submit(self._writers[STATE], write)
         return self._newest_state
 
     def look(self, every: float) -> None:

@@ -20,6 +20,7 @@ from quorate.runtime.disk.disk_writer import Keeper
 from quorate.runtime.disk.durability import Found, storage_of
 from quorate.runtime.node import Node
 from quorate.services.store import tree_of
+from quorate.storage.history import HistoryLog
 
 INTERVAL_SECONDS: Final = 1.0
 SHORT_INTERVAL_SECONDS: Final = 0.1
@@ -45,10 +46,22 @@ def measure(folder: ReplicaFolder, spare_bytes: int) -> Space | None:
     return Space(usage.free // copies + spare_bytes - reserve, reserve) if usage.total else None
 
 
+def measure_with_history(folder: ReplicaFolder, spare_bytes: int, history: HistoryLog) -> Space | None:
+    """Like `measure`, but history gives way: it counts as room, and is removed to keep a second reserve free."""
+    size, space = history.size, measure(folder, spare_bytes)
+    if space is None or not size:
+        return space
+    history.trim(
+        min(folder.configuration.settings.history_bytes, size + space.room - max(spare_bytes, 0) - space.reserve)
+    )
+    return space._replace(room=space.room + size)
+
+
 class SpaceWatch:
     """Watches the disk of one replica in one configuration."""
 
-    def __init__(self, folder: ReplicaFolder, found: Found, replica: Replica) -> None:
+    def __init__(self, folder: ReplicaFolder, found: Found, replica: Replica, history: HistoryLog) -> None:
+        self._history = history
         self._folder = folder
         self._found = found
         self._hooks = hooks_of(found.service)
@@ -79,7 +92,7 @@ class SpaceWatch:
                     space = space._replace(promised=promised_bytes(self._hooks), grown=grown)
                 self.space = space
                 self._report(node, space)
-            is_scarce = space is not None and space.room < _SCARCE_BYTES
+            is_scarce = space is not None and space.room - self._history.size < _SCARCE_BYTES
             if is_scarce and tree is not None:
                 tree.collect_garbage()  # the scrubber does that too, but may be turned off
             await asyncio.sleep(SHORT_INTERVAL_SECONDS if is_scarce else INTERVAL_SECONDS)
@@ -97,7 +110,7 @@ class SpaceWatch:
         """Run measurements in a daemon thread, so that a hung disk blocks neither the event loop nor exit."""
         for spare_bytes, result in iter(self._jobs.get, None):
             if result.set_running_or_notify_cancel():
-                result.set_result(measure(self._folder, spare_bytes))
+                result.set_result(measure_with_history(self._folder, spare_bytes, self._history))
 
     def _is_connecting(self, node: Node) -> bool:
         """Whether a new cluster's replicas are still connecting. Disk reports wait meanwhile: executing one would make

@@ -1,0 +1,1 @@
+"""Incremental backups: collecting decided batches, and replaying them (docs/operations/history.md)."""

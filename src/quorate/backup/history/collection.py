@@ -1,0 +1,119 @@
+"""Fetches the batches between two certified checkpoints from a running cluster (BACKUP-4)."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import defaultdict
+from contextlib import suppress
+from typing import BinaryIO, Final
+
+from msgspec import DecodeError, msgpack
+
+from quorate.auth.keys import KeyPair
+from quorate.backup.file import BackupReader, Description
+from quorate.backup.history.archive import Point
+from quorate.backup.history.increment import IncrementWriter, open_batches
+from quorate.backup.live import ANSWER_SECONDS, PAUSE_SECONDS, LiveBackup
+from quorate.core.tables import TablesSnapshot
+from quorate.errors import QuorateError, RequestFailed
+from quorate.messages.history import HISTORY, PART_BYTES, Interval
+from quorate.messages.protocol import BackupAnswer
+
+_ATTEMPTS: Final = 3
+"""Number of attempts per interval before it counts as lost. A faulty replica may stay silent for ever."""
+_PARTS_MAX: Final = 1024
+"""Maximum number of parts per interval (1 GiB), so that a faulty replica cannot fill the collector's memory."""
+
+
+class Gap(QuorateError):
+    """The history cannot be continued."""
+
+
+class Collector(LiveBackup):
+    """Makes one increment."""
+
+    async def collect(self, file: BinaryIO, start: Point, key_pair: KeyPair, end: BackupReader | None) -> list[int]:
+        """Write the batches from *start* to the backup *end*, or else to a new checkpoint. Returns the replicas that
+        sent invalid data. Raises Gap and RequestFailed."""
+        if start.incarnation != self._configuration.incarnation:
+            raise Gap("the cluster was restored, repaired or reset after the last file")
+        async with self._patiently():
+            description, tables = await self._new_checkpoint() if end is None else (end.description, end.tables)
+            writer = IncrementWriter(file, description, tables, *self._signed_supplement(tables))
+            number, seed, seconds = start.number, start.seed, defaultdict[int, float](float)
+            while number < description.sequence_number:
+                interval, body = await self._fetch_interval(number, seconds)
+                if interval.seed != seed:
+                    break
+                writer.add_interval(interval, body)
+                number, seed = interval.last, interval.last_seed
+                self._advance(f"collecting batch {number:,} of {description.sequence_number:,}")
+        if (number, seed) != (description.sequence_number, tables.seed):
+            raise Gap("the cluster's batches do not continue the last file")
+        writer.sign_and_end(key_pair)
+        return sorted(self._liars)
+
+    async def _new_checkpoint(self) -> tuple[Description, TablesSnapshot]:
+        offer = await self._survey(await self._pass_checkpoint())
+        return self._describe(offer), offer.tables
+
+    async def _fetch_interval(self, after: int, seconds: defaultdict[int, float]) -> tuple[Interval, bytes]:
+        """Fetch the batches from the replica that has taken the fewest *seconds* so far, to avoid slow ones."""
+        for _ in range(_ATTEMPTS):
+            if (agreed := await self._agreed_header(after)) is not None:
+                interval, holders = agreed
+                for replica in sorted(self._believable(), key=lambda one: (one not in holders, seconds[one])):
+                    began = time.monotonic()
+                    body = await self._fetch_body(replica, after)
+                    seconds[replica] += time.monotonic() - began
+                    if body is not None:
+                        if open_batches(interval, body) is not None:
+                            return interval, body
+                        self._liars.add(replica)
+            await asyncio.sleep(PAUSE_SECONDS)
+            await self._client.access.mark()  # an outage is no gap: wait for its end, or time out
+        raise Gap(
+            f"too few replicas have the batches after {after}; if history was on, collect more often or raise "
+            "history_bytes"
+        )
+
+    async def _agreed_header(self, after: int) -> tuple[Interval, list[int]] | None:
+        """Return the header that f + 1 replicas send, and these replicas."""
+
+        async def ask(replica: int) -> tuple[int, bytes | None]:
+            return replica, await self._fetch_part(replica, after, 0)
+
+        senders = defaultdict[bytes | None, list[int]](list)
+        tasks = [asyncio.create_task(ask(replica)) for replica in range(self._configuration.replica_count)]
+        try:
+            for answer in asyncio.as_completed(tasks):
+                replica, header = await answer
+                senders[header].append(replica)
+                if header is not None and len(senders[header]) == self._quorums.weak:
+                    with suppress(DecodeError):
+                        return msgpack.decode(header, type=Interval), senders[header]
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks)
+        return None
+
+    async def _fetch_body(self, replica: int, after: int) -> bytes | None:
+        parts: list[bytes] = []
+        while len(parts) < _PARTS_MAX and (part := await self._fetch_part(replica, after, len(parts) + 1)) is not None:
+            parts.append(part)
+            if len(part) != PART_BYTES:
+                return b"".join(parts)
+            self._advance(f"collecting the batches after {after:,}")
+        return None
+
+    async def _fetch_part(self, replica: int, after: int, part: int) -> bytes | None:
+        with suppress(RequestFailed):
+            for _ in range(_ATTEMPTS):
+                paths = ((HISTORY, part),)
+                pieces = await self._client.fetch_backup(replica, self._nonce, after, paths, ANSWER_SECONDS)
+                if pieces.answer != BackupAnswer.BUSY:
+                    return pieces.data[0] if pieces.data else None
+                await asyncio.sleep(PAUSE_SECONDS)
+        return None

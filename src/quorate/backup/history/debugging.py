@@ -1,0 +1,76 @@
+"""Opens a past call of a replicated class in pdb."""
+
+from __future__ import annotations
+
+import linecache
+import pdb
+import sys
+from contextlib import redirect_stdout
+from importlib.util import decode_source
+from types import FrameType
+from typing import Any, TextIO
+
+from msgspec import DecodeError
+
+from quorate.backup.history.playback import Playback
+from quorate.core.ports import Context, Service
+from quorate.errors import ConfigurationError
+from quorate.objects.calls import JSON_SUFFIX, decode_calls
+from quorate.objects.idempotency import without_key
+from quorate.services.objects import ObjectsService
+
+
+def debug(playback: Playback, number: int, index: int, out: TextIO) -> None:
+    """Replay up to an operation, and stop in its method. Raises ConfigurationError if it enters none."""
+    executor, entered = playback.executor, list[str]()
+    with redirect_stdout(out):
+        debugger = pdb.Pdb(nosigint=True, readrc=False)
+
+    def execute(operation: bytes, context: Context) -> bytes:
+        if operation is not wanted:
+            return executor.service.execute(operation, context)
+        before = sys.gettrace()
+        sys.settrace(wait_for_method)
+        try:
+            with redirect_stdout(out):
+                return executor.service.execute(operation, context)
+        finally:
+            sys.settrace(before)
+
+    def wait_for_method(frame: FrameType, event: str, argument: object) -> Any:
+        if frame.f_code.co_name not in methods or frame.f_globals.get("__name__") not in (
+            sources := _sources(executor.service)
+        ):
+            return None
+        for module in sources.keys() & sys.modules.keys():  # without a modification time, `linecache` keeps an entry
+            path, lines = str(sys.modules[module].__file__), decode_source(sources[module]).splitlines(keepends=True)
+            linecache.cache[path] = len(sources[module]), None, lines, path
+        entered.append(frame.f_code.co_name)
+        debugger.set_trace(frame)
+        return frame.f_trace
+
+    for at, batch, skips in playback.steps():
+        if at == number:
+            operations = [operation for request in batch.requests for operation in request.operations]
+            wanted = operations[index] if index < len(operations) else b""
+            methods = _methods_of(wanted)
+            executor.step(batch, skips, execute)
+            break
+        executor.step(batch, skips)
+    if not entered:
+        raise ConfigurationError(
+            f"{number}.{index} ran no method of your classes: name a position that `history` lists"
+        )
+
+
+def _sources(service: Service) -> dict[str, bytes]:
+    assert isinstance(service, ObjectsService)
+    version = service.version_in_force
+    return service.versions.sources(version) if service.versions and version else {}
+
+
+def _methods_of(operation: bytes) -> set[str]:
+    try:
+        return {call.method.removesuffix(JSON_SUFFIX) for call in decode_calls(without_key(operation))}
+    except (DecodeError, UnicodeDecodeError, RecursionError):
+        return set()

@@ -1,0 +1,66 @@
+"""Describes the operations that a replay has executed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from quorate.backup.replay import Executor
+from quorate.core.state import Execution
+from quorate.errors import MalformedMessage
+from quorate.messages.access import AuditorOperation, Refused, decode_operation, decode_result
+from quorate.messages.protocol import Outcome
+from quorate.proofs.readable import describe_exchange, describe_operation
+
+_NO_RESULT: Final = {
+    Outcome.READ_ONLY: "refused: the client is read-only",
+    Outcome.DISK_FULL: "refused: the disks were full",
+    Outcome.ABORTED: "aborted: it was dropped, or failed",
+}
+
+
+class Entry(NamedTuple):
+    """One executed operation."""
+
+    place: int
+    """Its index among all operations of its batch."""
+    client: str
+    key: str
+    organisation: str | None
+    operation: str
+    result: str
+    failed: bool
+
+
+def entries_of(executions: list[Execution], executor: Executor, service: str, client: str | None) -> Iterator[Entry]:
+    """Yield the operations of the batch that *executor* has just executed: all, or those of the *client* with this name
+    or key. Duplicates, and requests that were refused as a whole, are left out."""
+    first = 0
+    for request, verdict, *_ in executions:
+        grant, key = executor.grant_of(request.client), request.client.hex()
+        if verdict.is_new and grant is not None and client in (None, grant.name, key):
+            assert isinstance(verdict.results, tuple), "only stored results are replaced by their digest"
+            for place, (operation, result) in enumerate(zip(request.operations, verdict.results, strict=False), first):
+                if not request.session:
+                    texts = _describe_administration(operation, result)
+                elif result is None:
+                    why = _NO_RESULT.get(
+                        verdict.outcome, "no result: it was skipped or failed, or its result was too large"
+                    )
+                    texts = describe_operation(service, operation), why, True
+                else:
+                    texts = describe_exchange(service, operation, result)
+                if texts is not None:
+                    yield Entry(place, grant.name, key, grant.owner or None, *texts)
+        first += len(request.operations)
+
+
+def _describe_administration(encoded: bytes, answer: bytes | None) -> tuple[str, str, bool] | None:
+    """Describe an administrator's change. Returns None for reads, and for the no-ops that every backup sends."""
+    try:
+        operation, result = decode_operation(encoded), answer and decode_result(answer)
+    except MalformedMessage:
+        return repr(encoded), "refused", True
+    if isinstance(operation, AuditorOperation):
+        return None
+    return repr(operation), repr(result), isinstance(result, Refused)

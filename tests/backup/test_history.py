@@ -1,0 +1,198 @@
+"""Incremental backups, `history` and `restore --before`, with real rules and files but no processes."""
+
+import json
+from pathlib import Path
+
+import pytest
+from msgspec import msgpack
+from msgspec.structs import replace
+
+from quorate.backup.history import collection
+from quorate.core.guard import Skipping
+from quorate.core.ports import Context
+from quorate.folders.folder import load_replica
+from quorate.messages.history import HISTORY, Interval
+from quorate.runtime.disk.durability import find
+from quorate.services.counter import CounterService
+from support.core.history import Shop
+
+
+@pytest.fixture
+def shop(tmp_path, monkeypatch):
+    monkeypatch.setattr(collection, "PAUSE_SECONDS", 0)
+    shop = Shop(tmp_path)
+    shop.back_up()
+    return shop
+
+
+def results(entries):
+    return [entry["result"] for entry in entries]
+
+
+def spans(shop, code=0):
+    return [(one["first"], one["last"]) for one in json.loads(shop.run("verify", "--json", code=code).stdout)["spans"]]
+
+
+def restored_total(shop, name, *options):
+    shop.run("restore", past := shop.folder.with_name(name), *options)
+    found = find(load_replica(past / "replica-0"))
+    found.keeper.close()
+    return int(found.service.execute(b"get", Context(b"", 0, b"", 0)))
+
+
+def test_every_position_is_restored_by_number_and_by_time(shop):
+    for count in range(6):
+        shop.send(b"add 1")
+        if count == 3:
+            shop.back_up("--keep", "2")
+    shop.back_up()
+    entries = shop.history()
+    assert len(entries) == 6
+    for count, entry in enumerate(entries):
+        for field in ("position", "time"):
+            assert restored_total(shop, f"{field}{count}", "--before", entry[field]) == count
+    assert restored_total(shop, "end") == 6
+    assert restored_total(shop, "live", "--before", entries[1]["position"], "--live") == 1
+    assert restored_total(shop, "live", "--before", entries[2]["position"], "--replace") == 2
+    frozen = [
+        load_replica(shop.folder.with_name(one) / "replica-0").settings.frozen_at for one in ("time1", "end", "live")
+    ]
+    assert list(map(bool, frozen)) == [True, False, False]
+
+
+def test_history_filters_and_resumes(shop):
+    first = shop.send(b"add 1", b"add 20")
+    shop.back_up()
+    shop.send(b"add 300")
+    shop.back_up()
+    entries = shop.history()
+    assert results(entries) == ["1", "21", "321"]
+    for at, entry in enumerate(entries):
+        assert shop.history("--after", entry["position"]) == entries[at + 1 :]
+    assert shop.history("--after", first) == shop.history("--since", entries[2]["time"]) == entries[2:]
+    assert shop.history("--until", entries[2]["time"]) == entries[:2]
+    assert shop.history("--grep", "ADD 2", "--client", "client-1") == [entries[1]]
+    assert shop.history("--client", "client-0") == []
+
+
+def test_stored_text_cannot_control_the_terminal(shop):
+    shop.send("\x1b[2J\n9.0 forged \x9b \u202e".encode())
+    shop.back_up()
+    for options in ((), ("--json",)):
+        assert shop.run("history", *options).stdout.removesuffix("\n").isprintable()
+
+
+@pytest.mark.parametrize(
+    ("before", "message"),
+    [
+        ("2027-03-13T14:00", "no time zone"),
+        ("2027-03-13", "no time zone"),
+        ("noon", "no time such as"),
+        ("4", "Intact: from batch 4"),
+        ("999", "Intact: from batch 4"),
+        ("abcdef01:5", "does not reach"),
+        ("2099-01-01T00:00Z", "does not reach"),
+    ],
+)
+def test_a_moment_is_never_guessed(shop, tmp_path, before, message):
+    assert message in shop.run("restore", tmp_path / "past", "--before", before, code=2).stderr
+    assert not (tmp_path / "past").exists()
+
+
+@pytest.mark.parametrize(
+    ("part", "lie"),
+    [
+        (1, lambda data: data.replace(b"add 1", b"add 9")),
+        (1, lambda data: msgpack.encode(msgpack.decode(data)[1:])),
+        (1, lambda data: msgpack.encode(msgpack.decode(data)[::-1])),
+        (1, lambda data: b"\xc1"),
+        (0, lambda data: msgpack.encode(replace(msgpack.decode(data, type=Interval), skipped={5: True}))),
+    ],
+    ids=["change", "omit", "reorder", "garbage", "skip"],
+)
+def test_backup_4_a_liar_changes_nothing(shop, part, lie):
+    shop.client.twists[0] = lambda one: one._replace(data=(lie(*one.data),)) if (HISTORY, part) in one.paths else one
+    for _ in range(5):
+        shop.send(b"add 1")
+    assert shop.back_up()["liars"] == [0] * part
+    assert results(shop.history()) == list("12345")
+
+
+@pytest.mark.parametrize(
+    ("skip", "failed", "total"), [(True, [True, True, False], 1), ((1,), [False, True, False], 11)]
+)
+def test_backup_3_a_skipped_batch_or_dropped_operation_stays_out(shop, skip, failed, total):
+    for replica in range(4):
+        shop.group.core(replica).guard.attempts = Skipping({5: skip})
+    assert shop.send(b"add 10", b"add 100") == 5
+    shop.send(b"add 1")
+    shop.back_up()
+    assert [one["failed"] for one in shop.history()] == failed
+    assert restored_total(shop, "past") == total
+
+
+@pytest.mark.parametrize(("lost", "code"), [(2, 0), (3, 8)])
+def test_a_gap_is_reported_and_followed_by_a_full_backup(shop, lost, code):
+    for _ in range(4):
+        shop.send(b"add 1")
+    for log in shop.logs[:lost]:
+        log.trim(0)
+    assert shop.back_up(code=code)["file"].endswith(".backup" if code else ".increment")
+    shop.send(b"add 1")
+    shop.back_up()
+    assert len(spans(shop)) == (2 if code else 1)
+    assert results(shop.history(code=code)) == list("5" if code else "12345")
+
+
+def test_increments_are_removed_with_their_base(shop):
+    shop.back_up()
+    second = shop.back_up("--keep", "2")["sequence_number"]
+    last = shop.back_up("--incremental", "--keep", "1")["sequence_number"]
+    assert spans(shop) == [(4, last)]
+    last = shop.back_up("--keep", "2")["sequence_number"]
+    assert spans(shop) == [(second, last)]
+    assert [Path(shop.back_up("--keep", "1")["file"])] == list(shop.folder.iterdir())
+
+
+def test_a_full_backup_is_made_when_it_is_due(shop, monkeypatch):
+    for age, suffix in ((50, ".increment"), (70, ".backup")):
+        monkeypatch.setattr("time.time", lambda age=age: shop.group.wall / 1e6 + age)
+        assert shop.back_up("--incremental", "--full-after", "60")["file"].endswith(suffix)
+    assert len(spans(shop)) == 1
+
+
+@pytest.mark.parametrize(
+    "damage", [lambda data: data[:-200], lambda data: data.replace(b"add 2", b"add 3"), bytes.upper]
+)
+def test_a_damaged_file_is_refused_and_the_rest_stays_usable(shop, tmp_path, damage):
+    shop.send(b"add 1")
+    good = shop.back_up()["sequence_number"]
+    number = shop.send(b"add 2")
+    path = Path(shop.back_up()["file"])
+    path.write_bytes(damage(path.read_bytes()))
+    assert spans(shop, code=1) == [(4, good)]
+    for words in (("history",), ("restore", tmp_path / "past"), ("restore", tmp_path / "past", "--before", number + 1)):
+        refusal = shop.run(*words, code=1)
+        assert path.name in refusal.stderr
+        assert f"to {good} " in refusal.stderr
+        assert "add 3" not in refusal.stdout
+    assert restored_total(shop, "past", "--before", number) == 1
+    assert path.name in shop.back_up(code=8)["gap"]
+
+
+def test_the_files_of_another_cluster_are_refused(shop, cluster):
+    shop.back_up()
+    shop.keys = cluster.path
+    assert shop.run("verify", code=1).stdout.count("it is of the cluster") == 2
+
+
+def test_no_result_is_shown_or_restored_if_the_replay_differs(shop, tmp_path, monkeypatch):
+    number, execute = shop.send(b"add 1"), CounterService.execute
+    shop.back_up()
+    monkeypatch.setattr(CounterService, "execute", lambda self, _, context: execute(self, b"add 2", context))
+    assert shop.run("history", code=1).stdout == ""
+    assert "unproven" in shop.run("restore", tmp_path / "past", "--before", number + 1, code=1).stderr
+
+
+def test_increments_need_the_setting(tmp_path):
+    assert "history_bytes=" in str(Shop(tmp_path, limit=0).back_up(code=2))
