@@ -12,6 +12,7 @@ from benchmarks.parts import (
     fairness,
     files,
     gateway,
+    history,
     http,
     large_keys,
     large_state,
@@ -59,6 +60,7 @@ PARTS: Final = {
         Part("Heavy clients", "A light writer beside a heavy client.", [fairness.with_redis, fairness.with_classes]),
         Part("Reconfiguration", "Changes of members and settings, and a crash, under load.", [reconfiguration.changes]),
         Part("Receipts", "One increment at a time.", [receipts.receipts]),
+        Part("History", "Keeping, collecting and replaying decided batches.", [history.history]),
         Part("Attacks", "64 writes in flight, under an attack of the lab and a flood.", [attacks.attacks]),
         Part(
             "Sites",

@@ -1,0 +1,63 @@
+"""What history costs: keeping it, collecting an increment, and replaying it."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from benchmarks.load.operations import WRITES, Operations
+from benchmarks.measurement import MeasurementFailed, Metric, Sample
+from benchmarks.rounds import Options, Rounds, Rows, alternate
+from benchmarks.systems.quorate import cluster_of, loaded
+
+_HISTORY_BYTES: Final = 1 << 30
+_WITH_USAGE: Final = """
+import atexit, runpy, sys, time
+peak = lambda: open("/proc/self/status").read().partition("VmHWM:")[2].split()[0]
+atexit.register(lambda: print(time.process_time(), peak(), file=sys.stderr))
+runpy.run_module("quorate", run_name="__main__")
+"""
+"""Runs a command, which reports its own usage: `ru_maxrss` would include the memory of the forking process."""
+
+
+def history(options: Options) -> Rows:
+    """Compare with no history, with a larger state, and with a longer history."""
+    with cluster_of(history_bytes=_HISTORY_BYTES) as cluster:
+        system, folder = cluster.loaded(), cluster.processes.folder / "backups"
+        with loaded() as default:
+            systems = {"history": system, "default": default}
+            turns = {name: partial(one.turn, WRITES, 64, options.seconds) for name, one in systems.items()}
+            found = alternate(turns, options.rounds)
+        yield found.row("64 writes in flight, with history", "history", Metric.RATE, ("history", "default"))
+        yield found.row("a write, with history", "history", Metric.CPU, ("history", "default"))
+        writes, increments, replays = Operations(keys=max(options.keys // 100, 1)), Rounds(), Rounds()
+
+        def collect(operations: Operations, times: int = 1) -> Sample:
+            for _ in range(times):
+                system.fill(operations)
+            output, usage = _run("backup", cluster.client, folder, "--incremental", "--json")
+            return usage | {Metric.MEGABYTES: json.loads(output)["file_bytes"] / 1e6}
+
+        collect(writes)
+        for name, times in {"once": 1, "ten times": 9}.items():
+            increments.samples.setdefault("small state", [collect(writes, times)])
+            replays.samples[name] = [_run("history", folder, "--keys", cluster.client, "--grep", "FLUSHALL")[1]]
+        collect(Operations(keys=30 * writes.keys))
+        increments.samples["30 times the keys"] = [collect(writes)]
+    for metric, what in {Metric.MEGABYTES: "size", Metric.SECONDS: "CPU time"}.items():
+        title = f"an increment of {writes.keys:,} writes: {what}"
+        yield increments.row(title, "30 times the keys", metric, ("30 times the keys", "small state"))
+    for metric, what in {Metric.MEGABYTES: "peak memory", Metric.SECONDS: "CPU time"}.items():
+        yield replays.row(f"searching {10 * writes.keys:,} writes: {what}", "ten times", metric, ("ten times", "once"))
+
+
+def _run(*arguments: str | Path) -> tuple[str, Sample]:
+    done = subprocess.run([sys.executable, "-c", _WITH_USAGE, *arguments], capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise MeasurementFailed(f"quorate {arguments[0]}: {done.stderr}")
+    seconds, kilobytes = map(float, done.stderr.split()[-2:])
+    return done.stdout, {Metric.SECONDS: seconds, Metric.MEGABYTES: kilobytes * 1024 / 1e6}
