@@ -29,6 +29,7 @@ from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
 from quorate.lab.chaos.course import ChaosRun, CombinedWorkload, Work
+from quorate.lab.chaos.increments import Increments
 from quorate.lab.chaos.large_state import ENTRY_BYTES, ENTRY_BYTES_MAX, DictCaller, LargeState
 from quorate.lab.chaos.members import CLIENTS, GATEWAYS, SETTINGS, make_members
 from quorate.lab.chaos.plan import SPARE_MACHINES, WORDS, Change, ChangeKind, Restore, Step, draw_plan, draw_restores
@@ -178,7 +179,8 @@ def chaos(
 
     Among the faults, replicas are replaced, added and removed (not with --links), and settings change (not with
     --default-settings). Replicas start with random log levels. About every 100 seconds all are stopped or killed, and
-    the run continues on a cluster that is restored from their folders (not with --links).
+    the run continues on a cluster that is restored from their folders (not with --links). Incremental backups are
+    collected throughout, and a restore to a random position is judged too (not with --default-settings).
 
     With the replicated classes of a module, callers make up calls from the types of the methods, and every answer has
     to be that of the class itself. A module in the current folder is also upgraded, in a copy. Each new version adds a
@@ -259,6 +261,10 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
         work = _callers(terms, clients, gateways)
         if terms.entries:
             work = CombinedWorkload([work, await _fill(terms, clients[-1], progress)])
+        if terms.has_changes and not terms.has_default_settings:
+            increments = Increments(machines, folder / "cluster", work, terms.seed, partial(progress.tell, 0))
+            await increments.collect()
+            work = CombinedWorkload([work, increments])
         course = ChaosRun(machines, clients[0], work, progress.tell)
         try:
             await course.run(plan, terms.seconds, terms.restores())

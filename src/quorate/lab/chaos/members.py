@@ -18,6 +18,7 @@ SETTINGS: Final = new_settings(
     recovery_pause_ms=1000,
     operation_work_ms=SMALL_WORK_MS,
     multi_party=True,
+    history_bytes=1 << 30,
 )
 """The cluster's settings. Acknowledged writes must be durable, as all replicas may be killed at once. Checkpoints, key
 refreshes, recoveries and over-budget requests are frequent, so that a run sees many."""

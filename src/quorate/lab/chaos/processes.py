@@ -133,6 +133,10 @@ class LocalMachines:
         without = _IN_PYTHON if replica < self._in_python else ()
         self._replicas[replica] = await self._start(name_of(replica), arguments, (*inside, *without))
 
+    async def start_copy(self, folder: Path) -> None:
+        """Start the replica of a restored copy. It runs until `close`."""
+        self._made_to_end.add(await self._start("copy", ["replica", str(folder)], ()))
+
     async def start_newcomer(self, replica: int) -> None:
         """Start a replica with a new key and a new folder on a spare machine."""
         host, port = (namespaces.address_of(replica), NAMESPACE_PORT) if self._cutter else (LOOPBACK, free_ports(1)[0])
@@ -159,7 +163,7 @@ class LocalMachines:
     async def _upgrade(self, version: int) -> None:
         assert self._classes is not None
         self._classes.write_version(version)
-        await self._run("upgrade", self._cluster.path, self._cluster.configuration.service)
+        await self.run("upgrade", self._cluster.path, self._cluster.configuration.service)
 
     async def restore(self, sources: Sequence[int], members: Sequence[int]) -> None:
         """Restore the stopped cluster from the folders of *sources*, and start it again. Raises QuorateError.
@@ -170,15 +174,15 @@ class LocalMachines:
             await self._end(gateway, signal.SIGKILL)
         file = self._cluster.path.with_suffix(".backup")
         for replicas in (sources, members):
-            summary = json.loads(await self._run("backup", *map(self._folder, replicas), file, "--replace", "--json"))
+            summary = json.loads(await self.run("backup", *map(self._folder, replicas), file, "--replace", "--json"))
             if summary["may_be_missing"] is None:
                 break
-        await self._run("restore", file, self._cluster.path, "--replace")
+        await self.run("restore", file, self._cluster.path, "--replace")
         for name in (*CLIENTS[1:], *GATEWAYS):
             shutil.copy(self._cluster.client() / CLUSTER_FILE, self._cluster.path / name)
         await self.start_all(members)
 
-    async def _run(self, command: str, *arguments: str | Path) -> bytes:
+    async def run(self, command: str, *arguments: str | Path) -> bytes:
         """Run a command to its end, and return its output. Raises QuorateError if it fails."""
         words = [command, *map(str, arguments)]
         child = await self._children.start(command, words, lambda _: None, errors=PIPE, output=PIPE, cwd=self._cwd)

@@ -1,0 +1,147 @@
+"""Collects incremental backups among the faults, and checks a restore to a random position.
+
+An ordered no-op tells a sequence number. The state there is what reads would have seen while the no-op was in flight,
+so the restored values join the callers' history as such reads, and the usual judge checks them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import shutil
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from random import Random
+from typing import Final, NamedTuple
+
+from quorate.client.aio import AsyncClient, connect
+from quorate.errors import QuorateError
+from quorate.folders.folder import CLIENT_FOLDER, load_configuration
+from quorate.lab.attack.callers import now
+from quorate.lab.chaos.course import Work
+from quorate.lab.chaos.history import OperationRecord
+from quorate.lab.chaos.judge import wrong_in
+from quorate.lab.chaos.large_state import DictCaller
+from quorate.lab.chaos.processes import LocalMachines
+from quorate.lab.chaos.workload import PATIENCE_SECONDS, BaseWorkload, Caller, DialectCaller
+from quorate.lab.sim.register import DONE
+from quorate.services.registry import describe
+
+_PROBE_SECONDS: Final = 0.3
+_BACKUP_INTERVAL: Final = 6_000_000
+"""Microseconds between backups."""
+_FINAL_ATTEMPTS: Final = 10
+_REGISTER: Final = "register-of-increments"
+"""A key that the probes write, as the callers of replicated classes use no registers."""
+
+
+class _Probe(NamedTuple):
+    incarnation: str
+    number: int
+    invoked: int
+    returned: int
+
+
+class Increments(BaseWorkload):
+    """Backs up the *cluster* into folders beside it, one for each incarnation. Implements `course.Work`."""
+
+    records: Final = ()
+    patient: Final = ()
+
+    def __init__(
+        self, machines: LocalMachines, cluster: Path, judged: Work, seed: int, tell: Callable[[str], None]
+    ) -> None:
+        super().__init__()
+        self._machines, self._cluster, self._judged, self._seed, self._tell = machines, cluster, judged, seed, tell
+        self._probes: list[_Probe] = []
+        self._writes: list[OperationRecord] = []
+        self._spans: dict[str, list[range]] = {}
+        self.problems: list[str] = []
+
+    def start(self) -> None:
+        """Begin to probe and to collect."""
+        self._callers.run((self._keep_probing(), self._keep_collecting()))
+
+    async def touch(self) -> None:
+        """Do nothing: another workload advances the log."""
+
+    async def close(self) -> None:
+        """Do nothing: the client belongs to the machines."""
+
+    def _folder(self, incarnation: str) -> Path:
+        return self._cluster.with_name(f"backups-{incarnation[:8]}")
+
+    async def collect(self) -> None:
+        """Add one file. Faults may make that fail, or cause a gap."""
+        configuration = load_configuration(self._cluster / CLIENT_FOLDER)
+        folder = self._folder(configuration.incarnation)
+        if not folder.exists():  # a client of its own, as a restore replaces the keys that verify these files
+            shutil.copytree(self._cluster / CLIENT_FOLDER, folder)
+        try:
+            made = json.loads(
+                await self._machines.run("backup", folder, folder, "--incremental", "--timeout=15", "--json")
+            )
+        except QuorateError as error:
+            self._tell(str(error))
+            return
+        if "after" in made:
+            self._spans.setdefault(made["incarnation"], []).append(range(made["after"], made["sequence_number"]))
+
+    async def _keep_collecting(self) -> None:
+        due = now() + _BACKUP_INTERVAL
+        while not self._callers.is_over:
+            if now() > due:
+                await self.collect()
+                due = now() + _BACKUP_INTERVAL
+            await asyncio.sleep(_PROBE_SECONDS)
+
+    async def _keep_probing(self) -> None:
+        while not self._callers.is_over:
+            await self._probe()
+            await asyncio.sleep(_PROBE_SECONDS)
+
+    async def _probe(self) -> None:
+        client = self._machines.clients[0]
+        with suppress(QuorateError):
+            self._writes.append(write := OperationRecord("probe", f"write {_REGISTER} {len(self._writes)}", now()))
+            await _caller(client).execute(write.operation)
+            self._writes[-1] = OperationRecord("probe", write.operation, write.invoked, now(), DONE.decode())
+            incarnation, invoked = client.configuration.incarnation, now()
+            self._probes.append(_Probe(incarnation, await client.access.mark(), invoked, now()))
+
+    def _is_collected(self, probe: _Probe) -> bool:
+        return any(probe.number in span for span in self._spans.get(probe.incarnation, ()))
+
+    async def read_all(self) -> None:
+        """Restore a random position, and judge the values there."""
+        for _ in range(_FINAL_ATTEMPTS):  # a short run may have nothing but gaps
+            await self._probe()
+            await self.collect()
+            if probes := list(filter(self._is_collected, self._probes)):
+                break
+        else:
+            self.problems.append("no increment could be collected, even after the last fault")
+            return
+        probe, records = Random(self._seed).choice(probes), (*self._judged.records, *self._writes)
+        registers = [one for one in records if one.key.startswith(("register-", "log-"))]
+        try:
+            reads = await self._read_at(probe, {one.key for one in registers})
+            self._tell(f"restored batch {probe.number} from the increments, and read {len(reads)} keys there")
+            found = wrong_in([*registers, *reads], {})
+        except QuorateError as error:
+            found = [str(error)]
+        self.problems += (f"with the restore of batch {probe.number}: {one}" for one in found)
+
+    async def _read_at(self, probe: _Probe, keys: set[str]) -> list[OperationRecord]:
+        past, folder = self._cluster.with_name("past"), self._folder(probe.incarnation)
+        await self._machines.run("restore", folder, past, "--keys", folder, "--before", str(probe.number + 1))
+        await self._machines.start_copy(past / "replica-0")
+        async with connect(past, wait_seconds=max(PATIENCE_SECONDS)) as client:
+            values = {key: (await _caller(client).execute(f"read {key}")).result for key in keys}
+        return [OperationRecord("the restore", f"read {key}", *probe[2:], value) for key, value in values.items()]
+
+
+def _caller(client: AsyncClient) -> Caller:
+    dialect, seconds = describe(client.configuration.service).dialect, max(PATIENCE_SECONDS)
+    return DialectCaller(client, dialect(), seconds) if dialect else DictCaller(client, seconds)
