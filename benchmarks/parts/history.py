@@ -46,7 +46,8 @@ def history(options: Options) -> Rows:
         for name, times in {"once": 1, "ten times": 9}.items():
             increments.samples.setdefault("small state", [collect(writes, times)])
             replays.samples[name] = [_run("history", folder, "--keys", cluster.client, "--grep", "FLUSHALL")[1]]
-        collect(Operations(keys=30 * writes.keys))
+        system.fill(Operations(keys=30 * writes.keys))
+        _run("backup", cluster.client, folder, "--keep", "1")
         increments.samples["30 times the keys"] = [collect(writes)]
     for metric, what in {Metric.MEGABYTES: "size", Metric.SECONDS: "CPU time"}.items():
         title = f"an increment of {writes.keys:,} writes: {what}"

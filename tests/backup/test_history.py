@@ -1,5 +1,6 @@
 """Incremental backups, `history` and `restore --before`, with real rules and files but no processes."""
 
+import asyncio
 import json
 from pathlib import Path
 
@@ -192,6 +193,11 @@ def test_no_result_is_shown_or_restored_if_the_replay_differs(shop, tmp_path, mo
     monkeypatch.setattr(CounterService, "execute", lambda self, _, context: execute(self, b"add 2", context))
     assert shop.run("history", code=1).stdout == ""
     assert "unproven" in shop.run("restore", tmp_path / "past", "--before", number + 1, code=1).stderr
+
+
+def test_a_halted_cluster_is_a_timeout_and_no_gap(shop):
+    shop.client.access.mark = asyncio.Event().wait
+    assert "nothing came" in shop.back_up("--incremental", "--timeout", "0.01", code=1)
 
 
 def test_increments_need_the_setting(tmp_path):

@@ -60,9 +60,7 @@ class Backups:
 
         async def is_kept() -> bool:
             async with connect(self._directory) as client:
-                await client.access.mark()  # the folder may have missed a change of settings
-                settings = client.configuration.settings
-                return settings.history_bytes > 0 and settings.durability != "memory"
+                return await Collector(client, self._tell, self._timeout).is_history_kept()
 
         if not asyncio.run(is_kept()):
             raise ConfigurationError(

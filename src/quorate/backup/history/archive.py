@@ -68,7 +68,7 @@ def read_part(path: Path, anchor: Anchor, tell: Callable[[float], None] | None =
             first = reader.read_interval()
             start = Point(end.incarnation, first.after, first.seed)
         if tell is not None:
-            for _ in reader.intervals(first) if isinstance(reader, IncrementReader) else reader.leaves():
+            for _ in reader.batches(first) if isinstance(reader, IncrementReader) else reader.leaves():
                 tell(reader.position / reader.size)
     return Part(path, start, end, reader.tables.time, reader.description.digest), reader
 

@@ -13,10 +13,11 @@ from msgspec import DecodeError, msgpack
 from quorate.auth.keys import KeyPair
 from quorate.backup.file import BackupReader, Description
 from quorate.backup.history.archive import Point
-from quorate.backup.history.increment import IncrementWriter, open_batches
+from quorate.backup.history.increment import IncrementWriter
 from quorate.backup.live import ANSWER_SECONDS, PAUSE_SECONDS, LiveBackup
-from quorate.core.tables import TablesSnapshot
-from quorate.errors import QuorateError, RequestFailed
+from quorate.core.log import open_batch
+from quorate.core.tables import TablesSnapshot, next_seed
+from quorate.errors import MalformedMessage, QuorateError, RequestFailed
 from quorate.messages.history import HISTORY, PART_BYTES, Interval
 from quorate.messages.protocol import BackupAnswer
 
@@ -30,8 +31,27 @@ class Gap(QuorateError):
     """The history cannot be continued."""
 
 
+def _verified(interval: Interval, body: bytes) -> list[bytes] | None:
+    """Split an interval's batches. Returns None unless they lead from its first seed to its last."""
+    seed = interval.seed
+    try:
+        batches = msgpack.decode(body, type=list[bytes])
+        for number, batch in zip(range(interval.after + 1, interval.last + 1), batches, strict=True):
+            seed = next_seed(seed, number, open_batch(batch).digest)
+    except (DecodeError, MalformedMessage, ValueError):
+        return None
+    return batches if seed == interval.last_seed else None
+
+
 class Collector(LiveBackup):
     """Makes one increment."""
+
+    async def is_history_kept(self) -> bool:
+        """Whether the current settings keep history. Raises RequestFailed."""
+        async with self._patiently():
+            await self._client.access.mark()  # the client's folder may have missed a change of settings
+        settings = self._client.configuration.settings
+        return settings.history_bytes > 0 and settings.durability != "memory"
 
     async def collect(self, file: BinaryIO, start: Point, key_pair: KeyPair, end: BackupReader | None) -> list[int]:
         """Write the batches from *start* to the backup *end*, or else to a new checkpoint. Returns the replicas that
@@ -43,10 +63,10 @@ class Collector(LiveBackup):
             writer = IncrementWriter(file, description, tables, *self._signed_supplement(tables))
             number, seed, seconds = start.number, start.seed, defaultdict[int, float](float)
             while number < description.sequence_number:
-                interval, body = await self._fetch_interval(number, seconds)
+                interval, batches = await self._fetch_interval(number, seconds)
                 if interval.seed != seed:
                     break
-                writer.add_interval(interval, body)
+                writer.add_interval(interval, batches)
                 number, seed = interval.last, interval.last_seed
                 self._advance(f"collecting batch {number:,} of {description.sequence_number:,}")
         if (number, seed) != (description.sequence_number, tables.seed):
@@ -58,7 +78,7 @@ class Collector(LiveBackup):
         offer = await self._survey(await self._pass_checkpoint())
         return self._describe(offer), offer.tables
 
-    async def _fetch_interval(self, after: int, seconds: defaultdict[int, float]) -> tuple[Interval, bytes]:
+    async def _fetch_interval(self, after: int, seconds: defaultdict[int, float]) -> tuple[Interval, list[bytes]]:
         """Fetch the batches from the replica that has taken the fewest *seconds* so far, to avoid slow ones."""
         for _ in range(_ATTEMPTS):
             if (agreed := await self._agreed_header(after)) is not None:
@@ -68,8 +88,8 @@ class Collector(LiveBackup):
                     body = await self._fetch_body(replica, after)
                     seconds[replica] += time.monotonic() - began
                     if body is not None:
-                        if open_batches(interval, body) is not None:
-                            return interval, body
+                        if batches := _verified(interval, body):
+                            return interval, batches
                         self._liars.add(replica)
             await asyncio.sleep(PAUSE_SECONDS)
             await self._client.access.mark()  # an outage is no gap: wait for its end, or time out

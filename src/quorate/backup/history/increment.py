@@ -1,7 +1,7 @@
 """The file format of an increment: a backup file with intervals of batches in place of the tree's nodes.
 
     header, description, tables, supplement      as in a backup, for the checkpoint at which the increment ends
-    length, interval, length, batches            for each checkpoint interval, oldest first
+    length, interval; length, batch; ...         each checkpoint interval with its batches, oldest first
     public key, signature                        by who collected it, of all bytes before
     SHA-256
 
@@ -19,6 +19,7 @@ from msgspec import DecodeError, msgpack
 from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import is_signed
 from quorate.backup.file import INCREMENT_MAGIC, BackupReader, BackupWriter
+from quorate.core.guard import Skipping
 from quorate.core.log import OpenBatch, open_batch
 from quorate.core.tables import next_seed
 from quorate.errors import MalformedMessage
@@ -28,28 +29,15 @@ from quorate.messages.history import Interval
 _DOMAIN: Final = b"quorate increment"
 
 
-def open_batches(interval: Interval, body: bytes) -> list[OpenBatch] | None:
-    """Decode an interval's batches. Returns None unless they lead from its first seed to its last."""
-    try:
-        encoded = msgpack.decode(body, type=list[bytes])
-        batches = list(map(open_batch, encoded)) if len(encoded) == interval.last - interval.after else []
-    except (DecodeError, MalformedMessage):
-        return None
-    seed = interval.seed
-    for number, batch in enumerate(batches, interval.after + 1):
-        seed = next_seed(seed, number, batch.digest)
-    return batches if batches and seed == interval.last_seed else None
-
-
 class IncrementWriter(BackupWriter):
     """Writes an increment. The caller must verify the intervals and add them in order."""
 
     magic = INCREMENT_MAGIC
 
-    def add_interval(self, interval: Interval, body: bytes) -> None:
+    def add_interval(self, interval: Interval, batches: list[bytes]) -> None:
         """Append an interval with its encoded batches."""
-        self._write_block(msgpack.encode(interval))
-        self._write_block(body)
+        for block in (msgpack.encode(interval), *batches):
+            self._write_block(block)
 
     def sign_and_end(self, collector: KeyPair) -> None:
         """Complete the file."""
@@ -69,18 +57,25 @@ class IncrementReader(BackupReader):
         except DecodeError:
             raise self.refused(f"it is damaged before byte {self.position}") from None
 
-    def intervals(self, first: Interval) -> Iterator[tuple[Interval, list[OpenBatch]]]:
-        """Yield all intervals, after *first* was read. They are verified only once the iterator is exhausted."""
-        interval, reached = first, (first.after, first.seed)
+    def batches(self, interval: Interval) -> Iterator[tuple[int, OpenBatch, Skipping]]:
+        """Yield each batch with its number and skips, after the first *interval* was read. They are verified only once
+        the iterator is exhausted."""
+        number, seed = interval.after, interval.seed
         while True:
-            batches = open_batches(interval, self._read_block())
-            if batches is None or (interval.after, interval.seed) != reached:
-                raise self.refused(f"its batches after {reached[0]} are damaged, or not those that were signed")
-            yield interval, batches
-            reached = interval.last, interval.last_seed
-            if reached == (self.description.sequence_number, self.tables.seed):
+            skips = Skipping(interval.skipped)
+            while number < interval.last:
+                number += 1
+                try:
+                    batch = open_batch(self._read_block())
+                except MalformedMessage:
+                    raise self.refused(f"its batch {number} is damaged") from None
+                seed = next_seed(seed, number, batch.digest)
+                yield number, batch, skips
+            if number >= self.description.sequence_number:
                 break
             interval = self.read_interval()
+        if (number, seed) != (self.description.sequence_number, self.tables.seed):
+            raise self.refused("its batches are damaged, or not those that the replicas signed")
         statement, key, signature = _DOMAIN + self._hash.digest(), self._read(32), self._read(64)
         self._end()
         grants = (row.grant for row in decode_rows(self.tables.access) if not row.revoked_at)

@@ -83,10 +83,9 @@ class Playback:
 
         read_part(part.path, self._archive.anchor, lambda share: tell(part.start.number, f"verifying, {share:.0%}"))
         with open_as(IncrementReader, part.path) as reader:
-            for interval, batches in reader.intervals(reader.read_interval()):
-                tell(interval.after, f"replaying batch {interval.after:,}")
-                skips = Skipping(interval.skipped)
-                yield from ((number, batch, skips) for number, batch in enumerate(batches, interval.after + 1))
+            for number, batch, skips in reader.batches(reader.read_interval()):
+                tell(number, f"replaying batch {number:,}")
+                yield number, batch, skips
         if self.executor.checkpoint != (part.end.number, part.digest):
             raise BackupRefused(
                 f"{part.path}: its replay does not reach the state that the replicas signed, so results after batch "

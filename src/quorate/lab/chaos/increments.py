@@ -31,6 +31,7 @@ from quorate.services.registry import describe
 _PROBE_SECONDS: Final = 0.3
 _BACKUP_INTERVAL: Final = 6_000_000
 """Microseconds between backups."""
+_TIMEOUT_SECONDS: Final = 15
 _FINAL_ATTEMPTS: Final = 10
 _REGISTER: Final = "register-of-increments"
 """A key that the probes write, as the callers of replicated classes use no registers."""
@@ -80,7 +81,9 @@ class Increments(BaseWorkload):
             shutil.copytree(self._cluster / CLIENT_FOLDER, folder)
         try:
             made = json.loads(
-                await self._machines.run("backup", folder, folder, "--incremental", "--timeout=15", "--json")
+                await self._machines.run(
+                    "backup", folder, folder, "--incremental", f"--timeout={_TIMEOUT_SECONDS}", "--json"
+                )
             )
         except QuorateError as error:
             self._tell(str(error))
@@ -103,12 +106,13 @@ class Increments(BaseWorkload):
 
     async def _probe(self) -> None:
         client = self._machines.clients[0]
-        with suppress(QuorateError):
+        with suppress(QuorateError, TimeoutError):
             self._writes.append(write := OperationRecord("probe", f"write {_REGISTER} {len(self._writes)}", now()))
             await _caller(client).execute(write.operation)
             self._writes[-1] = OperationRecord("probe", write.operation, write.invoked, now(), DONE.decode())
             incarnation, invoked = client.configuration.incarnation, now()
-            self._probes.append(_Probe(incarnation, await client.access.mark(), invoked, now()))
+            number = await asyncio.wait_for(client.access.mark(), _TIMEOUT_SECONDS)
+            self._probes.append(_Probe(incarnation, number, invoked, now()))
 
     def _is_collected(self, probe: _Probe) -> bool:
         return any(probe.number in span for span in self._spans.get(probe.incarnation, ()))
