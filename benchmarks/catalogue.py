@@ -54,13 +54,16 @@ PARTS: Final = {
             [calls.beside_pysyncobj, calls.fields],
             [calls.slow_read, calls.once, http.beside_fastapi],
         ),
-        Part("Settings", "64 writes in flight, with one change from the defaults.", [settings.variants]),
+        Part(
+            "Settings",
+            "64 writes in flight, with one change from the defaults; the costs of history.",
+            [settings.variants, history.history],
+        ),
         Part("Gateway", "Redis clients, beside one redis-server.", [gateway.beside_redis, gateway.large_value]),
         Part("Files", "A FUSE mount.", [files.mounted], [many_files.many_files]),
         Part("Heavy clients", "A light writer beside a heavy client.", [fairness.with_redis, fairness.with_classes]),
         Part("Reconfiguration", "Changes of members and settings, and a crash, under load.", [reconfiguration.changes]),
         Part("Receipts", "One increment at a time.", [receipts.receipts]),
-        Part("History", "Keeping, collecting and replaying decided batches.", [history.history]),
         Part("Attacks", "64 writes in flight, under an attack of the lab and a flood.", [attacks.attacks]),
         Part(
             "Sites",

@@ -75,7 +75,10 @@ def give(core: Core, message: FetchBackup, sequence_number: int, held: HeldCheck
 
 
 def give_history(core: Core, message: FetchBackup) -> None:
-    """BACKUP-3: send a part of a stored interval. It shares the backups' rate limit, but pins no checkpoint."""
+    """BACKUP-3: send a part of a stored interval. It shares the backups' rate limit, but pins no checkpoint.
+
+    The stored bytes are not checked here, as the reader verifies them (BACKUP-4).
+    """
     if not allowance.may_answer(core, READER):
         refuse(core, message, BackupAnswer.BUSY)
         return
