@@ -16,7 +16,7 @@ import os
 import sys
 from typing import Final
 
-INTERFACE: Final = 67
+INTERFACE: Final = 68
 """Interface version that the extension must match."""
 
 
