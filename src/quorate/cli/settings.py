@@ -16,7 +16,7 @@ from quorate.cli.common.directory import (
     ClusterCommand,
 )
 from quorate.cli.common.output import print_json, print_table
-from quorate.config import Settings
+from quorate.config import NEWER_SWITCHES, Settings
 from quorate.errors import ConfigurationError
 
 
@@ -43,10 +43,9 @@ def settings(options: Options, as_json: bool, changes: tuple[str, ...]) -> None:
     """
     if changes:
         wanted = dict(map(parse_setting, changes))
-        if wanted.get("early_proposals"):  # replicas cannot tell the release of a client
-            click.echo("WARNING: clients and gateways of Quorate 0.3 cannot connect with early_proposals on", err=True)
-        for name in filter(wanted.get, ("multi_party", "call_cpu_ms", "history_bytes")):
-            click.echo(f"WARNING: clients and gateways before Quorate 0.5 cannot connect with {name} on", err=True)
+        for name in filter(wanted.get, NEWER_SWITCHES):  # replicas cannot tell the release of a client
+            older = f"clients and gateways older than state format {NEWER_SWITCHES[name]}"
+            click.echo(f"WARNING: {older} cannot connect with {name} set: upgrade them first", err=True)
         run_change(change_settings(options, wanted), as_json)
         return
     values = msgspec.structs.asdict(asyncio.run(look(options.directory, options.timeout)).settings)

@@ -237,10 +237,8 @@ class Core:
         operation also needs the checkpoint after it (STUCK-6).
         """
         change, interval = self.tables.members.change, self.settings.checkpoint_interval
-        first, after_drop = (
-            self.succession.first.sequence_number,
-            self.guard.dropped_at + -self.guard.dropped_at % interval,
-        )
+        first, dropped_at = self.succession.first.sequence_number, self.guard.dropped_at
+        after_drop = dropped_at + -dropped_at % interval
         if change is not None:
             return change.border or max(change.since + -change.since % interval, after_drop)
         return max(first and first + interval, after_drop)
