@@ -31,6 +31,8 @@ from quorate.proofs import files
 from quorate.proofs.readable import describe_exchange
 from quorate.proofs.trust import oldest_fingerprint
 from quorate.proofs.verification import verify
+from quorate.redis.engine import operation as redis
+from quorate.redis.engine.pieces import Generous, Whole, encode_part
 from quorate.redis.tools import redis_operation
 from support.core.group import configuration_of, key_pair
 from support.proofs import receipt_of, with_members
@@ -194,6 +196,27 @@ def test_calls_are_readable_and_cannot_pass_for_others():
     assert describe_exchange("shop", b"\xc1", b"") == ("b'\\xc1'", "b''", True)
     command = redis_operation([b"SET", b"a b", b"c", b"\n\\n\xff", b";", b""])
     assert describe_exchange("redis", command, b"+OK\r\n") == (r'SET "a b" c "\n\\n\xff" ";" ""', "OK", False)
+
+
+DELETE = redis.encode_command([b"DEL", b"cart"])
+
+
+@pytest.mark.parametrize(
+    ("operation", "text"),
+    [
+        (redis.Transaction(0, 3, DELETE * 2, []), "MULTI; DEL cart; DEL cart; EXEC"),
+        (
+            redis.Transaction(0, 2, DELETE, [redis.Watched(3, b"a b", 7)]),
+            'SELECT 3; WATCH "a b"; SELECT 0; MULTI; DEL cart; EXEC',
+        ),
+        (redis.Waiting(b"q", 1, 0, redis.Pipeline(2, 2, DELETE)), "SELECT 2; DEL cart"),
+        (redis.Restricted(["flushall"], redis_operation([b"DEL", b"cart"])), "DEL cart"),
+        (Generous(redis.encode_operation(redis.Restricted([], redis_operation([b"DEL", b"cart"])))), "DEL cart"),
+        (Whole(b"n", 5), "Whole(name=b'n', count=5)"),
+    ],
+)
+def test_redis_commands_are_readable_however_a_gateway_wraps_them(operation, text):
+    assert describe_exchange("redis", encode_part(operation), b"-ERR no\r\n") == (text, "(error) ERR no", True)
 
 
 def test_arguments_from_a_command_line_are_shown_as_the_text_that_was_signed():

@@ -8,8 +8,18 @@ from typing import Final
 
 from quorate import features
 from quorate.messages.tree import Path
-from quorate.redis.engine.operation import DATABASES, Pipeline, decode_operation, encode_command, encode_operation
+from quorate.redis.engine.operation import (
+    DATABASES,
+    Pipeline,
+    Transaction,
+    Waiting,
+    decode_operation,
+    encode_command,
+    encode_operation,
+    unwrap_restricted,
+)
 from quorate.redis.engine.parser import CommandParser
+from quorate.redis.engine.pieces import Generous, decode_part, is_part
 from quorate.redis.text import format_command
 from quorate.services.table import keys_in_leaf
 
@@ -24,12 +34,30 @@ def redis_operation(words: Sequence[bytes]) -> bytes:
 
 def show_operation(operation: bytes) -> str:
     """The commands of an operation, as one would type them."""
-    pipeline = decode_operation(operation)
-    if not isinstance(pipeline, Pipeline):
-        return repr(pipeline)
-    commands = [[b"SELECT", b"%d" % pipeline.database]] if pipeline.database else []
-    commands += CommandParser().parse(pipeline.commands, features.STRICT_PARSING)
-    return "; ".join(map(format_command, commands))
+    if is_part(operation):
+        if not isinstance(part := decode_part(operation), Generous):
+            return repr(part)
+        operation = part.operation
+    decoded = decode_operation(unwrap_restricted(operation, features.SCRIPT_PERMISSIONS)[1])
+    if isinstance(decoded, Waiting):
+        decoded = decoded.pipeline
+    if not isinstance(decoded, Pipeline | Transaction):
+        return repr(decoded)
+    return "; ".join(map(format_command, _commands_of(decoded)))
+
+
+def _commands_of(operation: Pipeline | Transaction) -> Iterator[list[bytes]]:
+    commands, selected = CommandParser().parse(operation.commands, features.STRICT_PARSING), 0
+    if isinstance(operation, Transaction):
+        commands = [[b"MULTI"], *commands, [b"EXEC"]]
+        for watched in operation.watched:
+            if watched.database != selected:
+                selected = watched.database
+                yield [b"SELECT", b"%d" % selected]
+            yield [b"WATCH", watched.key]
+    if operation.database != selected:
+        yield [b"SELECT", b"%d" % operation.database]
+    yield from commands
 
 
 def load(only_reads: bool) -> Iterator[bytes]:
