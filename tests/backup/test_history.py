@@ -13,6 +13,7 @@ from quorate.core.guard import Skipping
 from quorate.core.ports import Context
 from quorate.folders.folder import load_replica
 from quorate.messages.history import HISTORY, Interval
+from quorate.redis.text import format_command
 from quorate.runtime.disk.durability import find
 from quorate.services.counter import CounterService
 from support.core.history import Shop
@@ -74,6 +75,15 @@ def test_history_filters_and_resumes(shop):
     assert shop.history("--until", entries[2]["time"]) == entries[:2]
     assert shop.history("--grep", "ADD 2", "--client", "client-1") == [entries[1]]
     assert shop.history("--client", "client-0") == []
+
+
+@pytest.mark.parametrize("text", ["Zürich", "写真.jpg", '{"name": "bob"}', r"C:\temp"])
+def test_grep_finds_text_that_is_shown_with_escapes(shop, text):
+    forms = text, repr(text.encode()), format_command([text.encode()])  # as for classes, files and Redis
+    shop.send(b"add 1", *map(str.encode, forms))
+    shop.back_up()
+    lines = shop.run("history", "--grep", text.upper()).stdout.splitlines()
+    assert all(form in line for form, line in zip(forms, lines, strict=True))
 
 
 def test_stored_text_cannot_control_the_terminal(shop):

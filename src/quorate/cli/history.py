@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import json
+import re
 import sys
 from collections.abc import Iterator
 from contextlib import chdir, contextmanager, nullcontext
@@ -34,8 +35,24 @@ class _Query(NamedTuple):
     until: Moment | None
     after: Moment | None
     client: str | None
-    grep: str
+    grep: re.Pattern[str]
     as_json: bool
+
+
+def _pattern_for(text: str) -> re.Pattern[str]:
+    """Match *text* in any case, and also with the escapes that Redis strings and file names are shown with."""
+
+    def spellings(letter: str) -> Iterator[str]:
+        yield letter
+        if letter in "\"'":
+            yield f"\\{letter}"
+        for case in (letter, letter.lower(), letter.upper()):
+            yield repr(case.encode(errors="surrogateescape"))[2:-1]
+
+    choices = (
+        "|".join({re.escape(one.lower() if one.isascii() else one) for one in spellings(letter)}) for letter in text
+    )
+    return re.compile("".join(f"(?:{one})" for one in choices), re.IGNORECASE)
 
 
 @click.command()
@@ -46,7 +63,13 @@ class _Query(NamedTuple):
 @click.option("--until", type=parse_time, metavar="TIME", help="End before this time.")
 @click.option("--after", type=parse_position, metavar="POSITION", help="Resume after this operation or batch.")
 @click.option("--client", metavar="NAME", help="Only the client with this name or public key.")
-@click.option("--grep", default="", metavar="TEXT", help="Only operations or results with this text, in any case.")
+@click.option(
+    "--grep",
+    type=_pattern_for,
+    default="",
+    metavar="TEXT",
+    help="Only operations or results with this text, in any case.",
+)
 @click.option("--debug", type=parse_position, metavar="POSITION", help="Open this call of a replicated class in pdb.")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object per operation, with whole values.")
 def history(folder: Path, keys: Path | None, fingerprint: str | None, debug: Moment | None, **options: Any) -> None:
@@ -134,7 +157,7 @@ def _list_span(archive: Archive, span: Span, query: _Query, until: int, out: Tex
 
 
 def _lines(archive: Archive, playback: Playback, part: Part, query: _Query, until: int) -> Iterator[str]:
-    executor, service, text = playback.executor, archive.anchor.configuration.service, query.grep.casefold()
+    executor, service = playback.executor, archive.anchor.configuration.service
     since, after = query.since or Moment(), query.after or Moment()
     cursor = after.number or 0, sys.maxsize if after.place is None else after.place
     prefix = f"{part.end.incarnation[:8]}:" if query.as_json or len(archive.chains) > 1 else ""
@@ -142,7 +165,7 @@ def _lines(archive: Archive, playback: Playback, part: Part, query: _Query, unti
         executions = executor.step(batch, skips)
         if number >= cursor[0] and since.time <= executor.time < until:
             for entry in entries_of(executions, executor, service, query.client):
-                if (number, entry.place) > cursor and text in f"{entry.operation}\n{entry.result}".casefold():
+                if (number, entry.place) > cursor and any(map(query.grep.search, (entry.operation, entry.result))):
                     yield _line(f"{prefix}{number}.{entry.place}", executor.time, entry, query) + "\n"
 
 
@@ -155,7 +178,8 @@ def _line(position: str, microseconds: int, entry: Entry, query: _Query) -> str:
     return printable("  ".join((position, time, entry.client, entry.organisation or "-", *texts)))
 
 
-def _excerpt(text: str, wanted: str) -> str:
+def _excerpt(text: str, wanted: re.Pattern[str]) -> str:
     """Shorten a text to the part around *wanted*. A gateway joins many commands into one operation."""
-    start = max(0, text.casefold().find(wanted.casefold()) - _TEXT_MAX // 2) if len(text) > _TEXT_MAX else 0
+    found = wanted.search(text) if len(text) > _TEXT_MAX else None
+    start = max(0, found.start() - _TEXT_MAX // 2) if found else 0
     return "..." * (start > 0) + text[start : start + _TEXT_MAX] + "..." * (start + _TEXT_MAX < len(text))
