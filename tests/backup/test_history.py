@@ -86,6 +86,14 @@ def test_grep_finds_text_that_is_shown_with_escapes(shop, text):
     assert all(form in line for form, line in zip(forms, lines, strict=True))
 
 
+@pytest.mark.parametrize("option", ["--since", "--until"])
+def test_history_warns_of_a_time_after_the_last_backup(shop, option):
+    shop.send(b"add 1")
+    shop.back_up()
+    assert "adds the latest batches" in shop.run("history", option, "2099-01-01T00:00Z").stderr
+    assert "adds the latest batches" not in shop.run("history", option, shop.history()[0]["time"]).stderr
+
+
 def test_stored_text_cannot_control_the_terminal(shop):
     shop.send("\x1b[2J\n9.0 forged \x9b \u202e".encode())
     shop.back_up()
@@ -102,7 +110,8 @@ def test_stored_text_cannot_control_the_terminal(shop):
         ("4", "Intact: from batch 4"),
         ("999", "Intact: from batch 4"),
         ("abcdef01:5", "does not reach"),
-        ("2099-01-01T00:00Z", "does not reach"),
+        ("2099-01-01T00:00Z", "adds the latest batches"),
+        ("1970-01-01T00:00Z", "does not reach that moment. Intact"),
     ],
 )
 def test_a_moment_is_never_guessed(shop, tmp_path, before, message):

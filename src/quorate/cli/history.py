@@ -18,7 +18,17 @@ from quorate.backup import classes, stored
 from quorate.backup.history.archive import Archive, Part, Span, read_part
 from quorate.backup.history.entries import Entry, entries_of
 from quorate.backup.history.playback import Moment, Playback
-from quorate.cli.common.archives import GAP, parse_position, parse_time, replaying, span_until, spans_of, usable
+from quorate.cli.common.archives import (
+    COLLECT,
+    GAP,
+    ends_before,
+    parse_position,
+    parse_time,
+    replaying,
+    span_until,
+    spans_of,
+    usable,
+)
 from quorate.cli.common.directory import DEFAULT_HELP, default_directory, holds_cluster
 from quorate.cli.common.output import iso_time
 from quorate.cli.common.signals import signals_as_ctrl_c
@@ -138,6 +148,8 @@ def _list(archive: Archive, query: _Query, out: TextIO) -> bool:
         if since.time <= span[-1].time and span[0].time < until and len(wanted := since.shorten(span)) > 1:
             _list_span(archive, wanted, query._replace(after=None if at else after), until, out)
             gc.collect()  # two states need not fit in memory
+    if ends_before(archive, query.until or since):
+        Terminal().warn(f"the history ends at {iso_time(spans[-1][-1].time)}; {COLLECT}")
     return has_gap
 
 

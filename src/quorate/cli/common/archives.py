@@ -23,6 +23,7 @@ from quorate.errors import BackupRefused, ConfigurationError
 
 GAP: Final = 8
 """Exit code for a history from which batches are missing."""
+COLLECT: Final = "`quorate backup --incremental` adds the latest batches"
 
 
 def parse_time(text: str) -> Moment:
@@ -71,11 +72,17 @@ def end_of(archive: Archive) -> Moment:
     return Moment(end.number + 1, incarnation=end.incarnation)
 
 
+def ends_before(archive: Archive, moment: Moment) -> bool:
+    """Whether the folder's last usable batch comes before a moment."""
+    return bool(archive.spans) and moment.is_after((last := archive.spans[-1][-1]).end.number, last.time)
+
+
 def span_until(archive: Archive, moment: Moment) -> Span:
     """Return the files that lead to a moment. Raises ConfigurationError."""
     if not (spans := spans_of(archive, moment)):
         raise (BackupRefused if archive.problems else ConfigurationError)(
-            f"{archive.folder} does not reach that moment; `quorate backup --incremental` adds the latest batches"
+            f"{archive.folder} does not reach that moment"
+            + (f"; {COLLECT}" if ends_before(archive, moment) else "")
             + ("" if archive.problems else f". {usable(archive)}")
         )
     span = moment.shorten(spans[-1])
