@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate import native
-from quorate.runtime.crashes import is_panic, take_crash, watch_for_crashes
+from quorate.runtime.crashes import is_panic, take_crash, was_in_method, watch_for_crashes
 
 CRASH = """
 import os, sys
@@ -33,6 +33,18 @@ def test_a_crash_is_known_after_the_restart(tmp_path: Path, number: signal.Signa
     assert (crash is not None) == is_crash
     assert crash is None or (crash.startswith("Segmentation fault, File") and "line 6" in crash)
     assert take_crash(tmp_path) is None
+
+
+@pytest.mark.parametrize(
+    ("call", "is_method"),
+    [("call_nested(lambda: os.abort())", True), ("call_nested(os.abort)", False), ("os.abort()", False)],
+)
+def test_a_crash_in_a_method_is_not_the_extensions(tmp_path: Path, call: str, is_method: bool) -> None:
+    code = f"{CRASH}from quorate.contract.nesting import call_nested\n{call}"
+    subprocess.run([sys.executable, "-c", code, str(tmp_path), "0"], check=False, cwd=tmp_path)
+
+    assert take_crash(tmp_path) is not None
+    assert was_in_method(tmp_path) == is_method
 
 
 def test_a_folder_that_cannot_be_written_is_left_to_the_start(tmp_path: Path) -> None:

@@ -29,11 +29,13 @@ from quorate.monitor.service_manager import keep_informed, notify, notify_left
 from quorate.runtime.assembly import Assembly, Fittings
 from quorate.runtime.bootstrap import run_replica
 from quorate.runtime.crashes import (
+    REPORTED_FILE,
     first_failure,
     go_on_in_python,
     is_bus_error,
     is_panic,
     take_crash,
+    was_in_method,
     watch_for_crashes,
     watch_for_failures,
 )
@@ -122,6 +124,10 @@ def _run(folder: Path, metrics: Address | None, relay_output: bool) -> None:
             remedy = "check the disk; if it happens again, run `quorate recover FOLDER --clean`"
             fields = {"replica": loaded.replica_id, "crash": crash, "remedy": remedy}
             logging.getLogger("quorate").error("mapped-file-failed", extra={"fields": fields})
+        elif crash is not None and was_in_method(loaded.path):
+            remedy = f"correct the method; the traceback is in {loaded.path / REPORTED_FILE}"
+            fields = {"replica": loaded.replica_id, "crash": crash, "remedy": remedy}
+            logging.getLogger("quorate").error("method-crashed", extra={"fields": fields})
         elif crash is not None:
             _leave_compiled_parts(loaded.replica_id, crash)
         watch_for_crashes(loaded.path)

@@ -8,7 +8,7 @@ of a state in which something has failed.
   extension, so each one counts. If it comes in Python too, the replica stops. `runtime.hand_over` serves replicas
   without a disk.
 - A signal such as SIGSEGV ends the process. Python writes down where, and the next start finds that. Nothing is written
-  when a process is killed or the power fails.
+  when a process is killed or the power fails. A crash in a replicated method is not blamed on the extension.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NoReturn
 
 from quorate import native
+from quorate.contract import nesting
 from quorate.runtime.lifetime import begin_anew
 
 if TYPE_CHECKING or native.is_used:
@@ -53,6 +54,19 @@ def take_crash(folder: Path) -> str | None:
         return None
     place = next((line.strip() for line in lines if line.startswith("  File")), "at an unknown place")
     return f"{lines[0].removeprefix('Fatal Python error: ')}, {place}"
+
+
+def was_in_method(folder: Path) -> bool:
+    """Whether the crash that `take_crash` has returned was in a replicated method, or in a library that it called.
+    Then Quorate's innermost frame is the one that calls users' code, and is not the top of the stack."""
+    try:
+        lines = (folder / REPORTED_FILE).read_text(errors="replace").splitlines()
+    except OSError:
+        return False
+    files = [Path(line.split('"')[1]) for line in lines if line.startswith('  File "')]
+    caller = Path(nesting.__file__.encode("ascii", "backslashreplace").decode())  # as `faulthandler` writes it
+    innermost = next((file for file in files if file.is_relative_to(caller.parents[1])), None)
+    return innermost == caller and files[0] != caller
 
 
 def is_bus_error(crash: str) -> bool:
