@@ -1,6 +1,7 @@
 """Incremental backups, `history` and `restore --before`, with real rules and files but no processes."""
 
 import asyncio
+import io
 import json
 from pathlib import Path
 
@@ -9,8 +10,12 @@ from msgspec import msgpack
 from msgspec.structs import replace
 
 from quorate.backup.history import collection
+from quorate.backup.history.archive import Archive, anchor_for
+from quorate.backup.history.debugging import debug
+from quorate.backup.history.playback import Playback
 from quorate.core.guard import Skipping
 from quorate.core.ports import Context
+from quorate.errors import ConfigurationError
 from quorate.folders.folder import load_replica
 from quorate.messages.history import HISTORY, Interval
 from quorate.redis.text import format_command
@@ -149,6 +154,18 @@ def test_backup_3_a_skipped_batch_or_dropped_operation_stays_out(shop, skip, fai
     shop.back_up()
     assert [one["failed"] for one in shop.history()] == failed
     assert restored_total(shop, "past") == total
+
+
+def test_the_debugger_runs_a_dropped_operation(shop):
+    for replica in range(4):
+        shop.group.core(replica).guard.attempts = Skipping({5: (1,)})
+    assert shop.send(b"add 1", b"add 10", b"add 100") == 5
+    shop.back_up()
+    archive = Archive(shop.folder, anchor_for(shop.folder, shop.keys, None), lambda share, what: None)
+    playback = Playback(archive, archive.spans[0], None)
+    with pytest.raises(ConfigurationError, match="ran no method"):  # a counter has no classes to stop in
+        debug(playback, 5, 1, io.StringIO())
+    assert playback.executor.service.execute(b"get", Context(b"", 0, b"", 0)) == b"11"
 
 
 @pytest.mark.parametrize(("lost", "code"), [(2, 0), (3, 8)])

@@ -13,6 +13,7 @@ from typing import Any, TextIO
 from msgspec import DecodeError
 
 from quorate.backup.history.playback import Playback
+from quorate.core.guard import Skipping
 from quorate.core.ports import Context, Service
 from quorate.errors import ConfigurationError
 from quorate.objects.calls import JSON_SUFFIX, decode_calls
@@ -54,12 +55,15 @@ def debug(playback: Playback, number: int, index: int, out: TextIO) -> None:
             operations = [operation for request in batch.requests for operation in request.operations]
             wanted = operations[index] if index < len(operations) else b""
             methods = _methods_of(wanted)
-            executor.step(batch, skips, execute)
+            if isinstance(skip := skips.is_skipped(at, batch.digest), tuple):
+                # Run the call even if it was dropped, but none after it, as those may never have been tried.
+                skip = (*(one for one in skip if one != index), *range(index + 1, len(operations)))
+            executor.step(batch, Skipping({at: skip}), execute)
             break
         executor.step(batch, skips)
     if not entered:
         raise ConfigurationError(
-            f"{number}.{index} ran no method of your classes: name a position that `history` lists"
+            f"{number}.{index} ran no method of your classes: it is no such call, was refused, or its batch was skipped"
         )
 
 
