@@ -97,8 +97,8 @@ def test_a_removed_tree_is_copied_back(begin, helpers):
     quorate("files put shop photos /")
     reconfigure(helpers)
     quorate("files rm shop /photos -r")
-    start_copy_before("Remove", helpers)
-    assert "cat.jpg" in found("Remove")[0]["operation"]
+    start_copy_before("Unlink", helpers)
+    assert "cat.jpg" in found("Unlink")[0]["operation"]
     quorate("files get past /photos rescued")
     quorate("files put shop rescued /photos")
     quorate("files get shop /photos/cat.jpg cat.jpg")
