@@ -14,6 +14,7 @@ from msgspec import DecodeError
 
 from quorate.backup.history.playback import Playback
 from quorate.core.guard import Skipping
+from quorate.core.log import OpenBatch
 from quorate.core.ports import Context, Service
 from quorate.errors import ConfigurationError
 from quorate.objects.calls import JSON_SUFFIX, decode_calls
@@ -55,16 +56,21 @@ def debug(playback: Playback, number: int, index: int, out: TextIO) -> None:
             operations = [operation for request in batch.requests for operation in request.operations]
             wanted = operations[index] if index < len(operations) else b""
             methods = _methods_of(wanted)
-            if isinstance(skip := skips.is_skipped(at, batch.digest), tuple):
-                # Run the call even if it was dropped, but none after it, as those may never have been tried.
-                skip = (*(one for one in skip if one != index), *range(index + 1, len(operations)))
-            executor.step(batch, Skipping({at: skip}), execute)
+            executor.step(batch, _ending_with(at, index, batch, skips), execute)
             break
         executor.step(batch, skips)
     if not entered:
         raise ConfigurationError(
             f"{number}.{index} ran no method of your classes: it is no such call, was refused, or its batch was skipped"
         )
+
+
+def _ending_with(number: int, index: int, batch: OpenBatch, skips: Skipping) -> Skipping:
+    """Let an operation run even if it was dropped, but none after it, as those may never have been tried."""
+    if not isinstance(dropped := skips.is_skipped(number, batch.digest), tuple):
+        return skips
+    later = range(index + 1, sum(len(request.operations) for request in batch.requests))
+    return Skipping({number: (*(one for one in dropped if one != index), *later)})
 
 
 def _sources(service: Service) -> dict[str, bytes]:
