@@ -5,7 +5,7 @@ from contextlib import suppress
 import pytest
 
 from quorate.core.guard import OwnTrouble
-from quorate.core.meter import REQUEST
+from quorate.core.meter import DROP
 from quorate.core.state import Mode
 from quorate.errors import NotReady
 from quorate.lab.sim.stuck_calls import MemoryAttempts
@@ -48,7 +48,7 @@ def test_stuck_4_only_the_operation_is_dropped_and_its_client_is_charged(rules, 
     replies = {(reply.outcome, reply.results) for _, reply in group.replies if reply.session}
     assert replies == {(Outcome.EXECUTED, (b"2", b"5")), (Outcome.ABORTED, (None,))}
     assert (group.totals(), group.attempts[1].stuck[0].position) == ([5] * 4, 2)
-    assert (group.clients[0].client_id, REQUEST, group.session, 1, 100_000) in meter.charges
+    assert (group.clients[0].client_id, DROP, group.session, 1, 100_000) in meter.charges
 
 
 def test_stuck_1_catching_the_interrupt_does_not_help():

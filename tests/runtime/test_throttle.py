@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorate.core.meter import AWAIT, READ, REQUEST, Meter
+from quorate.core.meter import AWAIT, DROP, READ, REQUEST, Meter
 from quorate.messages.codec import Envelope, encode, encode_envelope
 from quorate.messages.digests import request_digest
 from quorate.messages.proofs import Attest, FetchEvidence
@@ -247,3 +247,18 @@ def test_watches_wait_only_while_somebody_contends():
     replica.serve(A, heavy, accounts.ACTIVE)
     assert A in replica.meter.throttled
     assert replica.meter.may_watch(A)
+
+
+@pytest.mark.parametrize(("drops", "is_alone", "seconds"), [(1, False, 0), (2, False, 120), (2, True, 2)])
+def test_a_connection_that_repeats_a_dropped_call_leaves_two_thirds_to_others(drops, is_alone, seconds):
+    replica, bad, other, frame = Replica(), Caller(A, 0), light(A), frame_of(A_REQUEST)
+    for _ in range(drops):
+        replica.serve(A, bad, 60 * SECOND, DROP)
+    began = replica.now
+    while not replica.throttle.admit([(bad, frame)], replica.now):
+        assert A in replica.meter.throttled, "or the native core would take the request"
+        replica.now += SECOND // 2
+        if not is_alone:
+            assert replica.throttle.admit([(other, frame)], replica.now) == [(other, frame)]
+            replica.serve(A, other, 50, REQUEST)
+    assert (replica.now - began) / SECOND == pytest.approx(seconds, abs=1)

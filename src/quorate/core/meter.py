@@ -7,7 +7,7 @@ from typing import Final
 
 Charge = tuple[bytes, int, int, int, int]
 """A usage record: client, message kind, session or nonce, operation count, and microseconds."""
-REQUEST, READ, AWAIT = range(3)
+REQUEST, READ, AWAIT, DROP = range(4)
 WATCH_SLOWDOWN: Final = 6
 """The watches of throttled clients get 1 / WATCH_SLOWDOWN of the time. That is half of their share, so their
 messages still get through."""

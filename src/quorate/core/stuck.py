@@ -16,7 +16,7 @@ from typing import Final
 from quorate import features
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.guard import Poll, waiting_record
-from quorate.core.meter import REQUEST
+from quorate.core.meter import DROP
 from quorate.core.ports import Opened
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import Stuck
@@ -128,7 +128,7 @@ def _charge(core: Core, record: StuckRecord) -> None:
     for request in () if batch is None else batch.requests:
         if 0 <= position < len(request.operations):
             began = core.meter.now() - core.settings.call_cpu_ms * MILLISECOND
-            core.meter.charge(request.client, REQUEST, request.session, 1, began)
+            core.meter.charge(request.client, DROP, request.session, 1, began)
         position -= len(request.operations)
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from quorate.core.meter import AWAIT, REQUEST, Meter
+from quorate.core.meter import AWAIT, DROP, REQUEST, Meter
 from quorate.errors import AuthenticationFailed, MalformedMessage
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.digests import request_digest
@@ -19,6 +19,7 @@ from quorate.messages.proofs import Attest, FetchEvidence
 from quorate.messages.protocol import OPERATIONS_MAX, Request
 from quorate.messages.reads import ADVICE_LASTS, Await, Read
 from quorate.runtime.accounts import DEBT_MAX, Accounts
+from quorate.runtime.penalties import Penalties
 from quorate.runtime.ports import Link
 
 CHARGED: Final = (Request, Read, Await, Attest, FetchEvidence)
@@ -66,6 +67,7 @@ class Throttle:
         self._proposed = proposed
         self._advice = advice
         self.accounts: Final[Accounts[Link]] = Accounts()
+        self._penalties: Final = Penalties()
         self._queues: dict[Link, deque[_Held]] = {}
         self._requests: dict[bytes, tuple[Link, _Held]] = {}
         self._bytes: Counter[bytes] = Counter()
@@ -78,13 +80,15 @@ class Throttle:
 
     def admit(self, arrived: list[tuple[Link, bytes]], now: int) -> list[tuple[Link, bytes]]:
         """Return the frames to process in this event loop turn, from new arrivals and held frames."""
-        if not self.accounts.throttled and not self._queues:
+        if not self.meter.throttled and not self._queues:
             return arrived
         return [(link, frame) for link, frame in arrived if not self._hold(link, frame, now)] + self._release(now)
 
     def _hold(self, link: Link, frame: bytes, now: int) -> bool:
-        """Queue a frame, or drop it if its client's queue is full. Return False if it need not wait."""
-        if link not in self._queues and not self.accounts.is_heavy(link.peer.public_key, link):
+        """Queue a frame, or drop it if its connection is suspended or its client's queue is full. Return False if it
+        need not wait."""
+        is_suspended = self._penalties.is_suspended(link, now)
+        if not (is_suspended or link in self._queues or self.accounts.is_heavy(link.peer.public_key, link)):
             return False
         try:
             payload = decode_envelope(frame).payload
@@ -94,7 +98,7 @@ class Throttle:
             held = _Held(frame, now, kind is Read, request_digest(payload) if kind is Request else b"")
         except MalformedMessage:
             held = _Held(frame, now)
-        if self._bytes[link.peer.public_key] >= BYTES_PER_KEY_MAX:
+        if (is_suspended and (held.is_read or held.digest)) or self._bytes[link.peer.public_key] >= BYTES_PER_KEY_MAX:
             self.held_messages += 1
             return True
         self._bytes[link.peer.public_key] += len(frame) + FRAME_OVERHEAD
@@ -137,15 +141,19 @@ class Throttle:
         """Charge the work measured by the core to client accounts, and advise heavy connections of a batch size."""
         accounts, charges = self.accounts, self.meter.charges
         if accounts.review(now):
-            self.meter.throttled = accounts.throttled
+            self.meter.throttled = accounts.throttled | self._penalties.clients(now)
             self._advise(now)
         for key, kind, number, operations, work in charges:
-            link = self._origin(key, kind == REQUEST, number)
+            link = self._origin(key, kind in (REQUEST, DROP), number)
+            if kind == DROP and link is not None:
+                self._penalties.note_drop(link, work, now)
+                self.meter.throttled = accounts.throttled | self._penalties.clients(now)
             backlog = 0 if link is None or kind == AWAIT else len(self._queues.get(link, ()))
             factor = FLOOD_FACTOR if backlog > FLOOD_FRAMES else 1
             accounts.charge(key, link, work + OPERATION_OVERHEAD * operations, now, factor, operations)
             if kind != AWAIT:
                 accounts.note_activity(key, link, now)
+                self._penalties.note_activity(link, now)
                 if accounts.is_heavy(key, link):
                     self._busy_until = 0  # the measured work replaces the estimate
         charges.clear()
@@ -159,6 +167,7 @@ class Throttle:
         """Forget a link that is closed."""
         while link in self._queues:
             self._remove(link, self._queues[link][0])
+        self._penalties.discard(link)
         self.accounts.close(link.peer.public_key, link)
 
     def _resume_at(self) -> int:
