@@ -16,6 +16,7 @@ from typing import Any, Final, TypeVar
 from msgspec import Struct
 
 from quorate.config import Settings
+from quorate.core.guard import NoAttempts
 from quorate.core.meter import Meter
 from quorate.core.quorum import Quorums
 from quorate.core.replay import Replay
@@ -39,8 +40,8 @@ def copy_of(value: T) -> T:
     return _copy(value)  # type: ignore[no-any-return]
 
 
-_shared: Final[set[type]] = {*_ATOMS, type, SymbolicAuthenticator, Settings, Quorums, Replay, Meter}
-"""Types whose values never change, so copies may share them. `Replay` and `Meter` have no disk or clock here."""
+_shared: Final[set[type]] = {*_ATOMS, type, SymbolicAuthenticator, Settings, Quorums, Replay, Meter, NoAttempts}
+"""Types whose values never change, so copies may share them. The last three have no disk or clock here."""
 
 
 class _Copiers(dict[type, _Treatment]):
@@ -131,7 +132,7 @@ class _Valuers(dict[type, _Treatment]):
         if issubclass(kind, Struct):
             name, fields = kind.__name__, kind.__struct_fields__
             return lambda value: (name, *(_value(getattr(value, field)) for field in fields))
-        if kind in (Timers, Pace, Reach, Replay, Meter):
+        if kind in (Timers, Pace, Reach, Replay, Meter, NoAttempts):
             return lambda value: None
         if not kind.__module__.startswith("quorate."):
             raise TypeError(f"no rule what the value of a {kind.__name__} is")
