@@ -154,7 +154,9 @@ class StuckCalls:
         for number, skip in self._skips.items():
             self._world.count("stuck operation skipped")
             skipped[number] = skip
-        for one in {one.operation: one for one in self._records() if one.is_final}.values():
+        # Former members may have turned traitor, and may be the only ones that hold a certificate.
+        records = (one for attempts in self._attempts.values() for one in attempts.stuck)
+        for one in {one.operation: one for one in records if one.is_final}.values():
             self._world.count("stuck operation dropped" if one.is_dropped else "stuck operation resumed")
             if one.is_dropped:
                 skipped[one.sequence_number] = merged(skipped.get(one.sequence_number, False), (one.position,))
