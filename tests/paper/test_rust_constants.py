@@ -37,6 +37,10 @@ SAME_NAME = {
     "journal/segments": {"storage.segments": "SPARE_SEGMENTS SEGMENTS_KEPT OVERSIZED_CHECKPOINTS"},
     "journal/votes": {"storage.placed_records": "_GROUP_BYTES _ARRAY_BYTES"},
     "lib": {"native": "INTERFACE"},
+    "objects/outcomes": {
+        "objects.idempotency": "KEY_LENGTH_MAX KEEP_SECONDS_MAX",
+        "objects.outcomes": "OVERHEAD_BYTES _HASH_BYTES _LISTS_PER_RETENTION _OUTCOME _USAGE _LIST",
+    },
     "operations": {"net.alarm": "MICROSECONDS", "client.waiting": "_TIMEOUT_SECONDS_MAX"},
     "redis/commands": {"redis.engine.reply": "OK"},
     "replica/attempts": {"runtime.disk.attempts": "_PRESENT_AT _DONE_AT _OPERATION_AT _LAST_WORDS_AT"},
@@ -115,6 +119,7 @@ EXPECTED = {
     "journal/writer:LEISURE": timedelta(seconds=value_of("runtime.disk.disk_writer.ASYNC_SECONDS")),
     "mailbox:EXECUTED": protocol.Outcome.EXECUTED,
     "objects/mod:ONE_CALL": [*value_of("objects.calls.encode_plain")([value_of("objects.calls.WITH_TYPES"), 0])[:-1]],
+    "objects/outcomes:KEYED": value_of("objects.idempotency.KEYED") + b"\x93",
     "redis/service:PREFIXES": Context._fields.index("prefixes"),
     "redis/service:STATE_FORMAT": Context._fields.index("state_format"),
     "redis/service:TIME": Context._fields.index("time"),
