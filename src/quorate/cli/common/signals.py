@@ -25,7 +25,8 @@ def signals_as_ctrl_c() -> Iterator[None]:
         nonlocal last
         if time.monotonic() >= last + _ECHO_SECONDS:
             last = time.monotonic()
-            raise KeyboardInterrupt
+            # Not `raise`: during a replayed call, `WithoutExits` would take that for the service's own exception.
+            signal.default_int_handler(signal.SIGINT, None)
 
     if threading.current_thread() is not threading.main_thread():  # only it may set signal handlers
         yield
