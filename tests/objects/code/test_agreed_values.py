@@ -2,6 +2,7 @@
 
 # ruff: noqa: S307, RUF012
 
+import gc
 import gzip
 import logging
 import os
@@ -134,6 +135,24 @@ def test_threads_timeouts_imports_and_logging_use_the_machine(tmp_path, monkeypa
     after_work = probe().show("(__import__('imported_late'), logging.error('x'), random.random())[-1]")
     assert after_work == probe().show("random.random()")
     assert caplog.records[0].created > NOW.timestamp() + 1
+
+
+class Garbage:
+    def __init__(self):
+        self.cycle = self
+        weakref.finalize(self, lambda: random.randrange(9))
+
+    def __del__(self):
+        random.random()
+
+
+def test_the_garbage_collector_uses_up_no_random_number():
+    gc.callbacks.append(callback := lambda *_: random.random())
+    try:
+        after_work = probe().show("(Garbage() and 0, gc.collect(1), random.random())[-1]")
+    finally:
+        gc.callbacks.remove(callback)
+    assert after_work == probe().show("random.random()")
 
 
 def test_nothing_changes_outside_a_method():

@@ -6,6 +6,7 @@ runs the original.
 
 from __future__ import annotations
 
+import gc
 import os
 import random
 import sys
@@ -22,7 +23,7 @@ from quorate.objects import surroundings
 from quorate.objects.code.interception import AttributePatch, Function, FunctionPatch, bound_builtins
 
 _EXEMPT: Final = (
-    *("importlib.", "_frozen_importlib.", "logging.", "tempfile.", "bdb."),
+    *("importlib.", "_frozen_importlib.", "logging.", "tempfile.", "weakref.", "bdb."),
     *("quorate.objects.code.versions.", "quorate.objects.values.validation."),
 )
 """Modules whose work, with all that they call, sees the machine's values. It depends on caches and log levels, which
@@ -38,13 +39,13 @@ _CLASSES: Final = [cls for cls in datetime.__mro__ if cls.__module__ == "datetim
 
 
 def _works_for_method(frame: FrameType | None) -> bool:
-    """Whether a method has caused the call in *frame*, and not a signal handler or a callback of Quorate."""
+    """Whether a method has caused the call in *frame*, and not the garbage collector or Quorate's signal handlers."""
     if frame is None or str(frame.f_globals.get("__name__")).partition(".")[0] in _WAITING:
         return False
-    has_runner = False
+    has_runner, of_collector = False, [getattr(callback, "__code__", None) for callback in gc.callbacks]
     while frame is not None:
         module = f"{frame.f_globals.get('__name__')}."
-        if module.startswith(_EXEMPT):
+        if module.startswith(_EXEMPT) or frame.f_code.co_name == "__del__" or frame.f_code in of_collector:
             return False
         if module.startswith("quorate.") and not module.startswith("quorate.objects.code."):
             if not module.startswith(_RUNNERS):
