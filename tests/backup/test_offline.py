@@ -20,7 +20,9 @@ from quorate.cli.backup import backup
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.folders.folder import ClusterFolder, load_client, load_cluster, load_replica
 from quorate.messages.records import StableRecord
+from quorate.messages.skips import StuckRecord
 from quorate.runtime.disk.durability import owner_of, storage_of
+from quorate.runtime.disk.stuck_file import write_stuck
 from quorate.runtime.lifetime import AlreadyRunning, forget_start, hold_folder, mark_started
 from quorate.storage.votes import FileJournal
 from support.backups import NUMBER, Made, certificate_of, make_backup, make_cluster
@@ -75,6 +77,11 @@ def test_what_it_kept_is_backed_up(stopped: ClusterFolder, tmp_path: Path) -> No
     with open_backup(tmp_path / "file") as reader:
         summary = verify(reader, anchor_of(reader, stopped.path, None), leaves.__setitem__, lambda position: None)
     assert (summary.sequence_number, summary.leaves) == (NUMBER, 1)
+
+
+def test_a_call_that_awaits_the_vote_is_named(stopped, tmp_path):
+    write_stuck(stopped.replica(1), stopped.configuration.incarnation, (StuckRecord(NUMBER + 1, bytes(32), 0, "slow"),))
+    assert any(f"--skip {NUMBER + 1}" in remark for remark in back_up(stopped.replica(1), tmp_path / "file").remarks)
 
 
 def test_a_replica_that_runs_is_left_alone(stopped: ClusterFolder, tmp_path: Path) -> None:

@@ -42,6 +42,7 @@ from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
 from quorate.runtime.disk.history import first_version_of
 from quorate.runtime.disk.results_file import RESULTS_FILE
 from quorate.runtime.disk.skipped import Batch, read_skipped
+from quorate.runtime.disk.stuck_file import read_stuck
 from quorate.runtime.divergence.recorder import read_saved
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.lifetime import LOCK_FILE, has_started, hold_folder
@@ -494,10 +495,17 @@ def _disputed(checkpoint: int, kept: Sequence[_Kept]) -> Iterator[str]:
 
 
 def _deadly_batches(kept: Sequence[_Kept]) -> list[str]:
-    """Return warnings about batches that repeatedly crashed a replica, and may crash a restore too."""
+    """Return warnings about batches that a replica could not finish, and that may stop a restore too."""
     remarks = []
     for replica in (one.replica for one in kept):
-        suspect = read_notes(replica.path, replica.configuration.incarnation).suspect
+        done, suspect = read_notes(replica.path, replica.configuration.incarnation)
+        with suppress(ConfigurationError):  # a backup needs no votes
+            remarks += (
+                f"{replica.path}: this replica was stuck in batch {one.sequence_number}; if `quorate restore` hangs "
+                f"there too, give it --skip {one.sequence_number}"
+                for one in read_stuck(replica.path, replica.configuration.incarnation)
+                if one.sequence_number > done and not one.is_dropped
+            )
         if suspect is not None and suspect.deaths >= DEATHS_MAX:
             number = suspect.batch.sequence_number
             remarks.append(
