@@ -496,7 +496,7 @@ def _disputed(checkpoint: int, kept: Sequence[_Kept]) -> Iterator[str]:
 
 def _deadly_batches(kept: Sequence[_Kept]) -> list[str]:
     """Return warnings about batches that a replica could not finish, and that may stop a restore too."""
-    remarks = []
+    remarks: list[str] = []
     for replica in (one.replica for one in kept):
         done, suspect = read_notes(replica.path, replica.configuration.incarnation)
         with suppress(ConfigurationError):  # a backup needs no votes
