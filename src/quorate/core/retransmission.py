@@ -256,7 +256,8 @@ def help_with_decisions(core: Core, message: Status) -> None:
     """Send DECIDED claims for what the peer has not executed and this replica has. A peer that fetches a checkpoint
     also gets the claim after that checkpoint, which tells it that the log is kept from there (ST-9)."""
     first = message.last_executed + 1
-    last = min(core.last_executed, message.last_executed + DECIDED_MAX)
+    decided = core.last_executed + (core.guard.poll is not None)  # STUCK-3: the peer needs that decision to vote
+    last = min(decided, message.last_executed + DECIDED_MAX)
     numbers = list(range(first, last + 1))
     if (lease := core.backlog.leases.get(message.replica)) is not None and last <= lease.after < core.last_executed:
         numbers[-1:] = [lease.after + 1]

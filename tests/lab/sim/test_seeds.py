@@ -29,10 +29,13 @@ def test_four_replicas(profile: str, seed: int) -> None:
     survives(seed, profile, 4)
 
 
-@pytest.mark.parametrize(("seed", "profile"), [(31000419, "piles"), (830355, "stuck-members")])
+@pytest.mark.parametrize(
+    ("seed", "profile"), [(31000419, "piles"), (830355, "stuck-members"), (830982, "stuck-members")]
+)
 def test_seeds_that_failed_in_a_campaign(seed: int, profile: str) -> None:
     """31000419: BATCHES had more bytes than a link takes where `batch_bytes_max` and `reply_bytes_max` are small.
-    830355: the judge forgot the drops of members that had all left."""
+    830355: the judge forgot the drops of members that had all left.
+    830982: a replica never learned that the batch on which the others voted was decided."""
     survives(seed, profile, 4, defaults=False)
 
 
