@@ -6,7 +6,7 @@ metadata:
 spec:
   accessModes: [ReadWriteOnce]
   resources:
-    requests: {storage: 80Gi} # for one backup more than --keep
+    requests: {storage: 80Gi} # for one backup more than --keep; twice that with --incremental
 ---
 apiVersion: batch/v1
 kind: CronJob

@@ -191,6 +191,25 @@ def test_increments_are_removed_with_their_base(shop):
     assert [Path(shop.back_up("--keep", "1")["file"])] == list(shop.folder.iterdir())
 
 
+def test_repeated_gaps_displace_no_old_backup(shop):
+    def after_gap():
+        for _ in range(4):
+            shop.send(b"add 1")
+        for log in shop.logs:
+            log.trim(0)
+        return Path(shop.back_up("--incremental", "--keep", "2", code=8)["file"])
+
+    shop.back_up("--keep", "2")
+    after_gap()
+    shop.back_up()
+    old = set(shop.folder.iterdir())
+    for _ in range(3):
+        assert {*old, after_gap()} == set(shop.folder.iterdir())
+    assert restored_total(shop, "past") == 16
+    regular = {Path(shop.back_up("--keep", "2")["file"]) for _ in range(2)}
+    assert set(shop.folder.glob("*.backup")) == regular
+
+
 def test_a_full_backup_is_made_when_it_is_due(shop, monkeypatch):
     for age, suffix in ((50, ".increment"), (70, ".backup")):
         monkeypatch.setattr("time.time", lambda age=age: shop.group.wall / 1e6 + age)

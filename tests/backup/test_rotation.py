@@ -3,7 +3,7 @@
 import pytest
 from click.testing import CliRunner
 
-from quorate.backup.rotation import rotating
+from quorate.backup.rotation import path_after_gap, rotating
 from quorate.cli.main import cli
 from quorate.errors import BackupRefused, ConfigurationError
 
@@ -28,6 +28,16 @@ def test_other_files_stay_and_the_remains_of_a_killed_run_go(tmp_path):
     renamed = first.rename(f"{first}.kept")
     (tmp_path / f".{first.name}-0123abcd").touch()
     assert {add(tmp_path, 1), others, renamed} == set(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(
+    ("day", "period", "is_extra"), [(10, None, True), (11, None, False), (10, 3600, False), (1, None, False)]
+)
+def test_regular_backups_continue_during_gaps(tmp_path, day, period, is_extra):
+    (tmp_path / "aaaaaaaa-000001-20300110T030000Z.backup").touch()
+    (tmp_path / f"aaaaaaaa-000002-203001{day:02}T035500Z.extra.backup").touch()
+    path = path_after_gap(tmp_path / f"aaaaaaaa-000003-203001{day:02}T040000Z.backup", period)
+    assert path.name.endswith(".extra.backup") == is_extra
 
 
 def test_a_failed_backup_removes_nothing(tmp_path):

@@ -6,8 +6,9 @@ import fcntl
 import os
 import re
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime
+from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
@@ -16,7 +17,9 @@ from quorate.host.folder_sync import sync_folder
 
 FULL: Final = ".backup"
 INCREMENT: Final = ".increment"
-_NAME: Final = r"-\d+-\d{8}T\d{6}Z\.(backup|increment)"
+_EXTRA: Final = ".extra"
+_NAME: Final = r"-\d+-\d{8}T\d{6}Z\.(backup|extra\.backup|increment)"
+_DAY_SECONDS: Final = 86_400
 
 
 def files_in(folder: Path, cluster_id: str = "") -> list[Path]:
@@ -34,9 +37,39 @@ def _serial_of(path: Path) -> int:
     return int(path.name.split("-")[1])
 
 
+def _is_regular(path: Path) -> bool:
+    return path.suffixes == [FULL]
+
+
+def path_after_gap(path: Path, period: float | None) -> Path:
+    """Mark the new backup *path* as an extra one, unless the last regular one is *period* seconds old, or else a day.
+
+    Extra backups are counted separately, or a gap at every run would displace all old backups within minutes."""
+    cluster, _, now = path.stem.split("-")
+    times = [one.stem.split("-")[2] for one in files_in(path.parent, cluster) if _is_regular(one)]
+    with suppress(IndexError, ValueError):  # there is none, or its name has no valid time
+        age = datetime.fromisoformat(now) - datetime.fromisoformat(times[-1])
+        if abs(age.total_seconds()) < (period or _DAY_SECONDS):
+            return path.with_suffix(_EXTRA + FULL)
+    return path
+
+
+def _expired(files: list[Path], keep: int) -> list[Path]:
+    """Return what to remove after a full backup, newest first. The last *keep* regular backups stay, and up to *keep*
+    extra ones among them: the new one, and those with the most increments."""
+    regular = [at for at, path in enumerate(files) if _is_regular(path)]
+    first = regular[-keep] if keep <= len(regular) else 0
+    bases = [at for at, path in enumerate(files) if at >= first and path.suffix == FULL]
+    extras = [files[start:end] for start, end in pairwise(bases) if start not in regular]
+    room = keep if _is_regular(files[-1]) else keep - 1
+    surplus = sorted(extras, key=len)[::-1][room:]
+    expired = set(files[:first]).union(*surplus)
+    return [path for path in reversed(files) if path in expired]
+
+
 @contextmanager
 def rotating(folder: Path, cluster_id: str, keep: int | None) -> Iterator[tuple[Path, list[Path]]]:
-    """Yield the path for the next backup, and the old backups and increments to remove if the block succeeds.
+    """Yield the path for the next backup, and a list that gets the files which are removed after a full backup.
 
     Backups are ordered by a serial number, so that a wrong clock cannot have the newest ones removed."""
     cluster = cluster_id[:8]
@@ -51,11 +84,12 @@ def rotating(folder: Path, cluster_id: str, keep: int | None) -> Iterator[tuple[
             for path in folder.iterdir():
                 if re.fullmatch(rf"\.{cluster}{_NAME}-[0-9a-f]+", path.name):  # `put_in_place` in a run that was killed
                     path.unlink()
-        files = files_in(folder, cluster)[::-1]
-        serial = _serial_of(files[0]) + 1 if files else 1
-        ends = [0, *(at + 1 for at, path in enumerate(files) if path.suffix == FULL)]
-        expired = files[ends[keep - 1] :] if keep is not None and keep <= len(ends) else []
+        files = files_in(folder, cluster)
+        serial = _serial_of(files[-1]) + 1 if files else 1
+        expired: list[Path] = []
         yield folder / f"{cluster}-{serial:06}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.backup", expired
+        if keep is not None and (files := files_in(folder, cluster)) and files[-1].suffix == FULL:
+            expired += _expired(files, keep)
         with _explained(folder):
             for path in expired:
                 path.unlink(missing_ok=True)

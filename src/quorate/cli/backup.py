@@ -25,7 +25,7 @@ from quorate.backup.offline import back_up_folders, is_replicas_folder
 from quorate.backup.place import put_in_place
 from quorate.backup.repair import execute_batches
 from quorate.backup.restore import Choices, Restorer, Wanted
-from quorate.backup.rotation import rotating
+from quorate.backup.rotation import path_after_gap, rotating
 from quorate.backup.trust import is_believed
 from quorate.backup.verification import Anchor, anchor_of, configuration_at, open_backup, verify
 from quorate.cli.common.archives import GAP, end_of, parse_moment, replaying, span_until, verify_folder
@@ -192,9 +192,9 @@ def _add_to_folder(
         if incremental:
             backups.require_history()
             part = backups.increment(path, full_after)
-        if part is not None:
-            removed.clear()
-        else:
+        if backups.gap is not None:
+            path = path_after_gap(path, full_after)
+        if part is None:
             with put_in_place(path, may_replace=False) as out:
                 result = backups.full(out, stable=False)
                 out.seek(0)
