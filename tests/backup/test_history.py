@@ -82,6 +82,17 @@ def test_history_filters_and_resumes(shop):
     assert shop.history("--client", "client-0") == []
 
 
+def test_history_says_that_nothing_matches_and_which_clients_occur(shop):
+    shop.send(b"add 1")
+    shop.back_up()
+    result = shop.run("history", "--client", "clinet-1")
+    assert not result.stdout
+    assert "no operation matches; the clients in that period are: client-0, client-1\n" in result.stderr
+    assert shop.run("history", "--grep", "absent").stderr.endswith("no operation matches\n")
+    assert not shop.run("history", "--client", "client-1").stderr
+    assert not shop.run("history", "--json", "--after", shop.history()[-1]["position"]).stderr
+
+
 @pytest.mark.parametrize("text", ["Zürich", "写真.jpg", '{"name": "bob"}', r"C:\temp"])
 def test_grep_finds_text_that_is_shown_with_escapes(shop, text):
     forms = text, repr(text.encode()), format_command([text.encode()])  # as for classes, files and Redis

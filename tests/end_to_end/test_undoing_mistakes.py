@@ -118,6 +118,7 @@ def test_a_call_is_undone_and_debugged_across_an_upgrade(begin, helpers):
     assert "100" in quorate("objects show past Account alice --field balance")
     assert quorate("objects call shop Account alice deposit 50").strip() == "100"
 
+    assert found("upgrade_classes(")
     deposits = found("deposit")
     assert [one["result"] for one in deposits] == ["70", "100"]
     Path("elsewhere").mkdir()

@@ -28,7 +28,7 @@ from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, encode_pl
 from quorate.objects.values import codec
 from quorate.objects.words import WORDS
 from quorate.proofs import files
-from quorate.proofs.readable import describe_exchange
+from quorate.proofs.readable import describe_exchange, describe_operation
 from quorate.proofs.trust import oldest_fingerprint
 from quorate.proofs.verification import verify
 from quorate.redis.engine import operation as redis
@@ -275,3 +275,18 @@ def test_the_printed_fingerprint_vouches_for_receipts_from_before_and_after(pres
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_receipt_that_was_saved_on_windows_is_valid(encoding):
     assert verify(receipt_of(FIRST).decode().replace("\n", "\r\n").encode(encoding), FIRST).result == "5"
+
+
+@pytest.mark.parametrize(
+    ("call", "text"),
+    [
+        (("", "", "*switch", ["ab"]), "upgrade_classes('ab')"),
+        (("", "", "*version", []), "version()"),
+        (("Account", "alice", "*delete", []), "delete(Account('alice'))"),
+        (("Account", "", "*names", [None, 9]), "names(Account, None, 9)"),
+        (("Account", "alice", "delete", []), "Account('alice').delete()"),
+        (("", "", "*upgrade_classes", []), "''('').'*upgrade_classes'()"),
+    ],
+)
+def test_built_in_calls_read_plainly_and_cannot_be_imitated(call, text):
+    assert describe_operation("shop", encode_plain([call])) == text

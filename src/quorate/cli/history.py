@@ -8,6 +8,7 @@ import re
 import sys
 from collections.abc import Iterator
 from contextlib import chdir, contextmanager, nullcontext
+from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile, gettempdir
 from typing import Any, Final, NamedTuple, TextIO
@@ -38,6 +39,8 @@ from quorate.wording import printable
 
 _TEXT_MAX: Final = 300
 """Maximum length of an operation or a result, except in JSON."""
+_CLIENTS_MAX: Final = 50
+"""Maximum number of clients that are suggested for `--client`."""
 
 
 class _Query(NamedTuple):
@@ -47,6 +50,21 @@ class _Query(NamedTuple):
     client: str | None
     grep: re.Pattern[str]
     as_json: bool
+
+
+@dataclass
+class _Seen:
+    """What a listing has met so far, to explain an empty one."""
+
+    has_match: bool = False
+    clients: set[str] = field(default_factory=set)
+
+    def explain(self, query: _Query) -> None:
+        if self.has_match or (query.as_json and query.client is None):  # an export often has nothing new
+            return
+        names = ", ".join(sorted(self.clients)[:_CLIENTS_MAX]) + ", ..." * (len(self.clients) > _CLIENTS_MAX)
+        hint = f"; the clients in that period are: {names}" if query.client is not None and names else ""
+        click.echo(printable(f"no operation matches{hint}"), err=True)
 
 
 def _pattern_for(text: str) -> re.Pattern[str]:
@@ -98,7 +116,7 @@ def history(folder: Path, keys: Path | None, fingerprint: str | None, debug: Mom
     """
     if keys is None and fingerprint is None and holds_cluster(default_directory()):
         keys = Path(default_directory())
-    out = sys.stdout
+    out, query, seen = sys.stdout, _Query(**options), _Seen()
     with signals_as_ctrl_c(), replaying(folder.absolute(), keys, fingerprint, has_bar=debug is None) as archive:
         service = archive.anchor.configuration.service
         is_missing = classes.has_versions(service) and classes.module_of(service) is None
@@ -106,9 +124,10 @@ def history(folder: Path, keys: Path | None, fingerprint: str | None, debug: Mom
             if debug is not None:
                 _debug(archive, debug, out)
                 return
-            has_gap = _list(archive, _Query(**options), out)
+            has_gap = _list(archive, query, seen, out)
         if archive.problems:
             raise BackupRefused("the list may be incomplete, as some files are unusable")
+    seen.explain(query)
     if has_gap:
         sys.exit(GAP)
 
@@ -132,7 +151,7 @@ def _debug(archive: Archive, position: Moment, out: TextIO) -> None:
         debug(playback, number, index, out)
 
 
-def _list(archive: Archive, query: _Query, out: TextIO) -> bool:
+def _list(archive: Archive, query: _Query, seen: _Seen, out: TextIO) -> bool:
     """Print the matching operations, and return whether some may be missing."""
     spans: list[Span] = list(archive.spans)
     if (after := query.after) is not None:
@@ -146,18 +165,18 @@ def _list(archive: Archive, query: _Query, out: TextIO) -> bool:
             Terminal().warn(f"the history just before batch {span[0].end.number} ({iso_time(span[0].time)}) is missing")
             has_gap = has_gap or at > 0
         if since.time <= span[-1].time and span[0].time < until and len(wanted := since.shorten(span)) > 1:
-            _list_span(archive, wanted, query._replace(after=None if at else after), until, out)
+            _list_span(archive, wanted, query._replace(after=None if at else after), until, seen, out)
             gc.collect()  # two states need not fit in memory
     if ends_before(archive, query.until or since):
         Terminal().warn(f"the history ends at {iso_time(spans[-1][-1].time)}; {COLLECT}")
     return has_gap
 
 
-def _list_span(archive: Archive, span: Span, query: _Query, until: int, out: TextIO) -> None:
+def _list_span(archive: Archive, span: Span, query: _Query, until: int, seen: _Seen, out: TextIO) -> None:
     with _playback(archive, span) as playback:
         for part in playback.increments:
             with TemporaryFile("w+", encoding="utf-8") as unproven:
-                unproven.writelines(_lines(archive, playback, part, query, until))
+                unproven.writelines(_lines(archive, playback, part, query, until, seen))
                 unproven.seek(0)
                 # On a terminal, the progress bar moves down for what is written to standard error.
                 target = sys.stderr if out.isatty() and sys.stderr.isatty() else out
@@ -168,7 +187,7 @@ def _list_span(archive: Archive, span: Span, query: _Query, until: int, out: Tex
                 return
 
 
-def _lines(archive: Archive, playback: Playback, part: Part, query: _Query, until: int) -> Iterator[str]:
+def _lines(archive: Archive, playback: Playback, part: Part, query: _Query, until: int, seen: _Seen) -> Iterator[str]:
     executor, service = playback.executor, archive.anchor.configuration.service
     since, after = query.since or Moment(), query.after or Moment()
     cursor = after.number or 0, sys.maxsize if after.place is None else after.place
@@ -176,8 +195,11 @@ def _lines(archive: Archive, playback: Playback, part: Part, query: _Query, unti
     for number, batch, skips in playback.batches(part):
         executions = executor.step(batch, skips)
         if number >= cursor[0] and since.time <= executor.time < until:
+            grants = (executor.grant_of(request.client) for request in batch.requests)
+            seen.clients.update(grant.name for grant in grants if grant is not None)
             for entry in entries_of(executions, executor, service, query.client):
                 if (number, entry.place) > cursor and any(map(query.grep.search, (entry.operation, entry.result))):
+                    seen.has_match = True
                     yield _line(f"{prefix}{number}.{entry.place}", executor.time, entry, query) + "\n"
 
 

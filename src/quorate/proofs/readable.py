@@ -22,7 +22,11 @@ from quorate.objects.calls import (
     decode_answer,
     decode_calls,
 )
+from quorate.objects.classes import EVERY, OF_SERVICE, SWITCH
+from quorate.objects.deliveries import GIVE_BACK
 from quorate.objects.idempotency import read_keyed
+from quorate.objects.inspection import OF_NO_CLASS, SCHEMAS, SHOW
+from quorate.objects.lock_queues import WAIT
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value
 from quorate.objects.values.instances import Parts, member_name, parts_of, plain
@@ -34,6 +38,11 @@ from quorate.wording import printable
 _CHARACTERS_PER_BYTE: Final = 16
 _EXTRA_CHARACTERS: Final = 1 << 20
 """Output limits, beyond which raw bytes are shown. Shared references can expand a few bytes to any amount of text."""
+_BUILT_IN: Final = {
+    name: name.removeprefix("*").replace(" ", "_")
+    for name in (*EVERY, *OF_SERVICE, *OF_NO_CLASS, SCHEMAS.name, SHOW.name, WAIT.name, GIVE_BACK.name)
+} | {SWITCH: "upgrade_classes"}
+"""Built-in calls are shown as functions, so that no method can be mistaken for one."""
 
 
 def describe_exchange(service: str, operation: bytes, answer: bytes) -> tuple[str, str, bool]:
@@ -101,7 +110,11 @@ class _Printer:
             arguments = ", ".join(f"{self._name(name)}=json({self._value(one)})" for name, one in given.items())
         else:
             arguments = self._keywords(given)
-        return f"{self._name(call.kind.removeprefix(':'))}({call.name!r}).{self._name(method)}({arguments})"
+        kind = self._name(call.kind.removeprefix(":"))
+        if method not in _BUILT_IN:
+            return f"{kind}({call.name!r}).{self._name(method)}({arguments})"
+        target = f"{kind}({call.name!r})" if call.name else call.kind and kind
+        return f"{_BUILT_IN[method]}({', '.join(filter(None, (target, arguments)))})"
 
     def _word(self, name: str | None, text: str, value: Any) -> str:
         """Format a command-line argument, showing both its text and its value if a faulty client made them differ.
