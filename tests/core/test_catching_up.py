@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.config import Settings
-from quorate.core import backlog, state_transfer
+from quorate.core import backlog, checkpoints, state_transfer
 from quorate.core.replica import Replica
 from quorate.messages.protocol import Batches, Chosen, Decided, FetchState, StatePieces
 from support.core.compiled import BOTH_RULES
@@ -15,16 +15,18 @@ LAGGARD = 3
 
 
 class LoadedGroup(Group):
-    """A group that orders a batch every 10 ms. Pieces of state take as long as two windows."""
+    """A group that orders a batch every 10 ms. The `slow` messages take as long as two windows."""
+
+    slow, slow_at = StatePieces, (LAGGARD,)
 
     def __init__(self, rules: type[Replica] = Replica, **settings: int) -> None:
         super().__init__(4, Settings(checkpoint_interval=4, **settings), rules=rules)
-        self.delayed: list[tuple[int, bytes]] = []
+        self.delayed: list[tuple[int, int, bytes]] = []
         self.session, self.timestamp = self.open_session(), 0
 
     def receive(self, receiver: int, frame: bytes) -> None:
-        if receiver == LAGGARD and isinstance(self.authenticators[receiver].open(frame).message, StatePieces):
-            self.delayed.append((self.now + 160_000, frame))
+        if receiver in self.slow_at and isinstance(self.authenticators[receiver].open(frame).message, self.slow):
+            self.delayed.append((self.now + 160_000, receiver, frame))
         else:
             super().receive(receiver, frame)
 
@@ -33,7 +35,7 @@ class LoadedGroup(Group):
             self.timestamp += 1
             self.submit(self.request((b"add 1",), self.session, self.timestamp), 0)
             while self.delayed and self.delayed[0][0] <= self.now:
-                super().receive(LAGGARD, self.delayed.pop(0)[1])
+                super().receive(*self.delayed.pop(0)[1:])
             self.advance(10)
 
     def fall_behind(self) -> None:
@@ -59,6 +61,30 @@ def test_st_9_one_transfer_is_enough_under_load(rules):
     group.advance(8000)
     assert not group.replicas[LAGGARD].report().is_catching_up
     assert not any(group.core(peer).backlog.size or group.core(peer).backlog.leases for peer in range(4))
+
+
+@BOTH_RULES
+def test_st_2_a_transfer_succeeds_although_checkpoints_are_faster_than_the_network(rules):
+    group = LoadedGroup(rules)
+    group.slow, group.slow_at = FetchState, (0, 1, 2)
+    group.fall_behind()
+    group.load(200)
+    group.assert_level()
+    assert group.transfers() == 1
+
+
+@BOTH_RULES
+def test_st_2_late_requests_retain_a_bounded_number_of_checkpoints_for_a_bounded_time(rules, monkeypatch):
+    monkeypatch.setattr(checkpoints, "LINGERING_MAX", 3)
+    group = LoadedGroup(rules)
+    group.load(12)
+    for _ in range(3):
+        group.say(1, FetchState(4, (), 1), 0)
+        group.load(16)
+        assert len(group.core(0).checkpoints.held) == 1 + 3
+    group.advance(8000)
+    assert len(group.core(0).checkpoints.held) == 1
+    assert group.core(0).backlog.size == 0
 
 
 def test_st_9_a_peer_that_withholds_batches_causes_no_delay():

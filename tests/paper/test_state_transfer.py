@@ -119,7 +119,7 @@ def test_st_2_only_what_is_held_is_sent_and_it_is_pinned_for_a_while() -> None:
     """Facts 4.3; decisions: "a checkpoint that a peer is fetching is pinned for a bounded time"."""
     group, session = far_behind()
     core = group.core(0)
-    assert group.refusal(0, 2, FetchState(36, (), 2)) == "its checkpoint is not held here"
+    assert group.refusal(0, 2, FetchState(44, (), 2)) == "its checkpoint is not held here"
     assert group.refusal(0, 2, FetchState(2**63 - 1, ((1,),), 2)) == "its checkpoint is not held here"
     group.stopped.add(2)
     group.say(2, FetchState(40, (), 2), 0)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from quorate.core import admission, guard
+from quorate.core.backlog import Lease
 from quorate.core.context import Core
 from quorate.core.ports import Opened
 from quorate.core.state import Frozen, HeldCheckpoint, Mode
@@ -25,7 +26,7 @@ DIVERGED: Final = "others vouch for another state than the own; what differs is 
 PACE_MAX: Final = 8
 """Maximum number of one-millisecond hashing steps per turn. Used while hashing a checkpoint blocks execution."""
 LINGER_TIME: Final = 1_000_000
-"""Extra microseconds for which old checkpoints are kept for joining replicas, to cover their longest round trip."""
+"""Extra microseconds for which old checkpoints are kept for a state transfer, to cover the longest round trip."""
 LINGERING_MAX: Final = 32
 
 
@@ -270,12 +271,14 @@ def stabilise(core: Core, sequence_number: int, certificate: tuple[bytes, ...]) 
 
 
 def let_linger(core: Core) -> None:
-    """MEMBER-2: retain the previous stable checkpoint for a while if replicas are joining. In a busy group each one
-    would be gone before a newcomer that has heard of it can ask for it."""
-    succession = core.succession
-    succession.lingering = {number: until for number, until in succession.lingering.items() if core.now < until}
-    if succession.newcomers and len(succession.lingering) < LINGERING_MAX:
-        succession.lingering[core.log.low_watermark] = core.now + core.status_interval + LINGER_TIME
+    """ST-2, MEMBER-2: retain the previous stable checkpoint for a while if a replica is looking for one. In a busy
+    group each one would be gone before a replica that has received its certificate can request it."""
+    checkpoints = core.checkpoints
+    is_wanted = core.succession.newcomers or core.now < checkpoints.linger_until
+    if is_wanted and len(checkpoints.lingering) < LINGERING_MAX:
+        until = checkpoints.lingering[core.log.low_watermark] = core.now + core.status_interval + LINGER_TIME
+        # Whoever fetches one of them also needs the batches after it (GC-2).
+        core.backlog.leases[core.replica_id] = Lease(min(checkpoints.lingering), until)
 
 
 def stable_records(core: Core) -> tuple[CheckpointRecord, StableRecord] | None:
@@ -289,9 +292,10 @@ def stable_records(core: Core) -> tuple[CheckpointRecord, StableRecord] | None:
 
 
 def release_old(core: Core) -> None:
-    """Discard the checkpoints below the low watermark, except those pinned for a state transfer or kept for joining
-    replicas."""
-    pinned = {number for number, _, _ in core.pins.values()} | core.succession.lingering.keys()
+    """Discard the checkpoints below the low watermark, except those that are pinned or still linger."""
+    lingering = {number: until for number, until in core.checkpoints.lingering.items() if core.now < until}
+    core.checkpoints.lingering = lingering
+    pinned = {number for number, _, _ in core.pins.values()} | lingering.keys()
     core.checkpoints.held = {
         number: held
         for number, held in core.checkpoints.held.items()

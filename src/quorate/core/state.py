@@ -94,6 +94,10 @@ class Checkpoints:
         self.lost: Target | None = None
         """A checkpoint that this replica fetched and signed, but whose state was lost in a restart. It is fetched again
         if execution stalls."""
+        self.lingering: dict[int, int] = {}
+        """Expiry times of the checkpoints below the low watermark that are kept for replicas that catch up (ST-2)."""
+        self.linger_until = 0
+        """Checkpoints that are superseded before this time linger, because a peer requested one too late."""
 
 
 class Views:
@@ -187,8 +191,6 @@ class Succession:
         self.has_lost_votes = False
         """Whether this replica has to recover before it votes, in this configuration or a later one (MEMBER-11)."""
         self.newcomers: tuple[bytes, ...] = ()
-        self.lingering: dict[int, int] = {}
-        """Expiry times of the checkpoints below the low watermark that are kept for newcomers."""
         self.progress: dict[bytes, NewcomerProgress] = {}
         """The progress that each newcomer last reported, by its key."""
         self.learning = Learning()

@@ -228,10 +228,14 @@ def others(core: Core) -> list[int]:
 
 
 def on_fetch_state(core: Core, opened: Opened) -> None:
-    """ST-2: answer FETCH with nodes of a local checkpoint, and pin it for the sender for a bounded time."""
+    """ST-2: answer FETCH with nodes of a local checkpoint, and pin it for the sender for a bounded time. If it has
+    been discarded, keep the next ones longer."""
     message = opened.message
     assert isinstance(message, FetchState)
     held = core.checkpoints.held.get(message.sequence_number)
+    if held is None and message.sequence_number < core.log.low_watermark:
+        core.checkpoints.linger_until = core.now + PIN_INTERVALS * core.status_interval
+        return
     is_damaged = core.diverged_at == message.sequence_number
     if held is None or not held.has_state or is_damaged or message.replica == core.replica_id:
         admission.refuse(core, message, admission.NOT_HELD)
@@ -497,10 +501,10 @@ def adopt_checkpoint(core: Core, sequence_number: int, transfer: Transfer) -> No
 
 
 def release_pins(core: Core) -> None:
-    """Release the checkpoints whose pins have expired."""
+    """Release the checkpoints whose pins have expired, or that have lingered long enough."""
     expired = [peer for peer, (_, _, until) in core.pins.items() if core.now >= until]
     for peer in expired:
         del core.pins[peer]
         core.parted.pop(peer, None)
-    if expired:
+    if expired or core.checkpoints.lingering:
         checkpoints.release_old(core)

@@ -30,12 +30,13 @@ def test_four_replicas(profile: str, seed: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("seed", "profile"), [(31000419, "piles"), (830355, "stuck-members"), (830982, "stuck-members")]
+    ("seed", "profile"), [(31000419, "piles"), (830355, "stuck-members"), (830982, "stuck-members"), (831390, "stuck")]
 )
 def test_seeds_that_failed_in_a_campaign(seed: int, profile: str) -> None:
     """31000419: BATCHES had more bytes than a link takes where `batch_bytes_max` and `reply_bytes_max` are small.
     830355: the judge forgot the drops of members that had all left.
-    830982: a replica never learned that the batch on which the others voted was decided."""
+    830982: a replica never learned that the batch on which the others voted was decided.
+    831390: each checkpoint was discarded before a lagging replica had its certificate."""
     survives(seed, profile, 4, defaults=False)
 
 

@@ -432,7 +432,7 @@ def sizes_of(core: Core) -> list[tuple[str, int, int]]:
     """Return (name, size, limit) for each bounded table of a replica."""
     log, window, replicas = core.log, core.log.window, core.replica_count
     digests = core.quorums.faults + 3
-    kept = replicas + len(core.succession.lingering)
+    kept = replicas + len(core.checkpoints.lingering)
     bodies = sum(len(data) for data, _ in core.backlog.bodies.values())
     backlog_bytes = bodies + backlog.ENTRY_BYTES * len(core.backlog.digests)
     return [
@@ -440,7 +440,7 @@ def sizes_of(core: Core) -> list[tuple[str, int, int]]:
         ("P", len(log.prepared_claims), window),
         ("Q", sum(map(len, log.pre_prepared_claims.values())), window * digests),
         ("history", len(log.history), window),
-        ("leases", len(core.backlog.leases), replicas - 1 + REPLICAS_MAX),
+        ("leases", len(core.backlog.leases), replicas + REPLICAS_MAX),
         ("bytes of the backlog", backlog_bytes, backlog.BYTES_MAX if core.backlog.leases else 0),
         ("checkpoints held", len(core.checkpoints.held), window // core.settings.checkpoint_interval + 1 + kept),
         ("CHECKPOINTs", sum(map(len, core.checkpoints.votes.values())), window * replicas),
