@@ -1,18 +1,16 @@
 """A settlement ledger for organisations that do not trust each other. Each has one account, under its own name."""
 
 from dataclasses import dataclass
-from datetime import date, datetime
+from datetime import datetime
 from decimal import Decimal
 
 import quorate
 
 CREDIT = Decimal(10_000)
-Key = tuple[date, int]  # a payment's day and number
 
 
 @dataclass(frozen=True)
 class Payment:
-    at: datetime
     payer: str
     payee: str
     amount: Decimal
@@ -37,14 +35,12 @@ class Account:
         return self._is_mine() and self.balance == 0
 
 
-@quorate.keeps(quorate.Counter, "ledger/")
 @quorate.replicated
 class Book:
-    payments: quorate.Map[int, Payment] = quorate.Map()
-    by_day: quorate.SortedMap[Key, int] = quorate.SortedMap()
+    payments: quorate.SortedMap[tuple[datetime, int], Payment] = quorate.SortedMap()
 
-    def pay(self, payee: str, amount: Decimal) -> int:
-        """Pay from the caller's account, and return the payment's number."""
+    def pay(self, payee: str, amount: Decimal) -> tuple[datetime, int]:
+        """Pay from the caller's account, and return the payment's time and number."""
         payer = quorate.caller_owner()
         source, target = quorate.open_object(Account, payer), quorate.open_object(Account, payee)
         if quorate.name_of(self) != "main":
@@ -56,18 +52,13 @@ class Book:
         amount = round(amount, 2)  # a caller could append a million zeros
         source.balance -= amount
         target.balance += amount
-        number = quorate.open_object(quorate.Counter, "ledger/payments").add(1)
-        self.payments[number] = Payment(quorate.now(), payer, payee, amount)
-        self.by_day[quorate.now().date(), number] = number
-        return number
+        key = quorate.now(), len(self.payments) + 1
+        self.payments[key] = Payment(payer, payee, amount)
+        return key
 
     @quorate.reads
-    def payment(self, number: int) -> Payment:
-        return self.payments[number]
-
-    @quorate.reads
-    def statement(self, since: date, after: Key | None = None, limit: int = 100) -> list[tuple[Key, Payment]]:
-        return [(key, self.payments[number]) for key, number in self.by_day.range((since,), after=after, limit=limit)]
+    def statement(self, since: datetime, first: int = 1, limit: int = 50) -> list[tuple[tuple[datetime, int], Payment]]:
+        return self.payments.range((since, first), limit=limit)
 
     @quorate.reads
     def balance(self) -> Decimal:

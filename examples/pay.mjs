@@ -21,4 +21,4 @@ async function call(path, key, args) {
   throw new Error("the outcome is unknown: run this again with the same invoice");
 }
 
-console.log(await call("/Book/main/pay", invoice, { payee, amount }));
+console.log(JSON.stringify(await call("/Book/main/pay", invoice, { payee, amount })));

@@ -82,13 +82,13 @@ def test_each_payment_counts_once_through_kills_and_a_restore(start_cluster, hel
     for name in ("oslo", "riga"):
         done("client", "add", cluster.directory, name, "--owner", name, "--out", name, "--timeout", 120)
         done("objects", "call", name, "Account", name, "open", "--timeout", 120)
-    numbers, has_ended = {}, threading.Event()
+    paid, has_ended = {}, threading.Event()
 
     def start_gateway():
         return helpers.quorate_in_background("gateway", "http", "oslo", f"--listen={LOOPBACK}:{port}", "--timeout=1")
 
     def with_node(invoice):
-        return int(subprocess.check_output([node, EXAMPLES / "pay.mjs", url, invoice, "riga", "1.10"]))
+        return json.loads(subprocess.check_output([node, EXAMPLES / "pay.mjs", url, invoice, "riga", "1.10"]))
 
     def with_curl(invoice):
         command = [curl, "-fsS", "--noproxy", "*", "--retry", "120", "--retry-delay", "1", "--retry-all-errors"]
@@ -97,12 +97,12 @@ def test_each_payment_counts_once_through_kills_and_a_restore(start_cluster, hel
 
     def keep_paying(pay):
         while not has_ended.wait(0.05):
-            invoice = f"{pay.__name__}-{len(numbers)}"
-            numbers[invoice] = pay(invoice)
+            invoice = f"{pay.__name__}-{len(paid)}"
+            paid[invoice] = pay(invoice)
 
     def wait_for_payments():
-        before = set(numbers)
-        eventually(lambda: len({one.split("-")[0] for one in set(numbers) - before}) == 2, "both have paid", 60)
+        before = set(paid)
+        eventually(lambda: len({one.split("-")[0] for one in set(paid) - before}) == 2, "both have paid", 60)
 
     gateway = start_gateway()
     with ThreadPoolExecutor() as pool:
@@ -128,11 +128,12 @@ def test_each_payment_counts_once_through_kills_and_a_restore(start_cluster, hel
     shutil.copy(cluster.directory / "client" / "cluster.toml", "oslo")
     start_cluster(directory=cluster.directory, with_redis=False).wait_until_up()
     start_gateway()
-    assert {invoice: with_curl(invoice) for invoice in numbers} == numbers
-    statement = json.loads(done("objects", "call", "oslo", "Book", "main", "statement", "2000-01-01", "limit=9999"))
-    assert [number for (_, number), _ in statement] == sorted(numbers.values())
-    assert done("objects", "call", "oslo", "Book", "main", "balance") == f'"{Decimal("-1.10") * len(numbers)}"\n'
-    print(len(numbers), "payments")
+    assert {invoice: with_curl(invoice) for invoice in paid} == paid
+    keys = sorted(paid.values(), key=lambda key: key[1])
+    statement = json.loads(done("objects", "call", "oslo", "Book", "main", "statement", keys[0][0], "limit=9999"))
+    assert [key for key, _ in statement] == keys
+    assert done("objects", "call", "oslo", "Book", "main", "balance") == f'"{Decimal("-1.10") * len(paid)}"\n'
+    print(len(paid), "payments")
 
 
 def test_schemathesis_finds_no_server_error_and_no_mismatch(start_cluster):

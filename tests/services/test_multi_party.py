@@ -3,7 +3,6 @@
 import re
 import sys
 from contextlib import suppress
-from datetime import date
 from decimal import Decimal
 from importlib import import_module
 from itertools import count
@@ -148,9 +147,8 @@ def object_operations(random):
         ("Account", "oslo"),
         ("Account", "lima"),
         ("Book", "main"),
-        ("quorate.Counter", "ledger/payments"),
     ]:
-        for method in (*sorted(built_in_calls()), "open", "add", "_is_mine", "balance=", "__init__"):
+        for method in (*sorted(built_in_calls()), "open", "_is_mine", "balance=", "__init__"):
             named = {"version": "ab"} if method == "*switch" else arguments.get(method, {})
             has_types = method != "*switch" and random.random() < 0.7
             written = codec.write(named) if has_types else calls.encode(list(named.values()))
@@ -160,13 +158,13 @@ def object_operations(random):
 @BOTH_RULES
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 10))])
 def test_one_member_with_all_its_keys_changes_only_what_the_ledger_allows(rules, seed, ledger):
-    kinds = kinds_in(vars(ledger) | {"Counter": quorate.Counter})
+    kinds = kinds_in(vars(ledger))
     group, random = Consortium(rules, lambda: ObjectsService(kinds)), Random(seed)
     books = {name: Key(group, name).open(ledger.Book, "main") for name in OWNERS}
     for name in ("oslo", "riga", "lima"):
         Key(group, name).open(ledger.Account, name).open()
     paid = [Decimal(9000)]
-    books["lima-app"].pay("oslo", paid[0])
+    key = books["lima-app"].pay("oslo", paid[0])
     books["oslo-app"].pay("riga", Decimal(70))
     group.administer("oslo", partner := op.AddClient(op.Grant(b"p" * 32, "partner", owner="kyiv")))
 
@@ -186,8 +184,8 @@ def test_one_member_with_all_its_keys_changes_only_what_the_ledger_allows(rules,
 
     assert paid[1:] == [amounts[-1]] * 2
     assert [books[name].balance() for name in ("oslo-app", "riga", "lima-app")] == [sum(paid) - 70, 70, -sum(paid)]
-    assert books["riga"].statement(date.min)[0][1] == books["riga"].payment(1)
-    assert (books["riga"].payment(1).payer, books["riga"].pay("oslo", Decimal(70))) == ("lima", 5)
+    assert books["riga"].statement(*key, limit=1) == [(key, ledger.Payment("lima", "oslo", paid[0]))]
+    assert books["riga"].pay("oslo", Decimal(70))[1] == 5
     tables = group.core(0).tables
     others = {row for row in op.decode_rows(tables.access.encode()) if row.grant.owner != "lima"}
     assert others == {op.AccessRow(one) for one in group.configuration.grants() if one.owner != "lima"}
@@ -200,8 +198,9 @@ def test_one_member_with_all_its_keys_changes_only_what_the_ledger_allows(rules,
 def test_padded_amounts_do_not_inflate_the_statement(ledger):
     with quorate.pretend(owner="lima"):
         quorate.open_object(ledger.Account, "lima").open()
-        (book := quorate.open_object(ledger.Book, "main")).pay("lima", Decimal("0.01" + "0" * 1000))
-        assert [str(payment.amount) for _, payment in book.statement(date.min)] == ["0.01"]
+        book = quorate.open_object(ledger.Book, "main")
+        key = book.pay("lima", Decimal("0.01" + "0" * 1000))
+        assert [str(payment.amount) for _, payment in book.statement(*key)] == ["0.01"]
 
 
 @quorate.replicated
