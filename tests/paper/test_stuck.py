@@ -5,7 +5,6 @@ from contextlib import suppress
 import pytest
 
 from quorate.core.guard import OwnTrouble
-from quorate.core.meter import DROP
 from quorate.core.state import Mode
 from quorate.errors import NotReady
 from quorate.lab.sim.stuck_calls import MemoryAttempts
@@ -38,8 +37,6 @@ def without_replica_3(slow=range(4)):
 def test_stuck_4_only_the_operation_is_dropped_and_its_client_is_charged(rules, fail):
     group = SlowGroup(rules=rules)
     group.fail, other = fail, group.open_session(client=1, timestamp=2)
-    meter = group.core(1).meter
-    meter.clock = int
     for frame in (group.request((b"add 2", b"add 3"), other, 1, 1), group.request((SLOW, b"get"), group.session, 1)):
         group.replicas[0].receive(group.authenticators[0].open(frame), group.now, group.wall)
     group.settle(0)
@@ -48,7 +45,12 @@ def test_stuck_4_only_the_operation_is_dropped_and_its_client_is_charged(rules, 
     replies = {(reply.outcome, reply.results) for _, reply in group.replies if reply.session}
     assert replies == {(Outcome.EXECUTED, (b"2", b"5")), (Outcome.ABORTED, (None,))}
     assert (group.totals(), group.attempts[1].stuck[0].position) == ([5] * 4, 2)
-    assert (group.clients[0].client_id, DROP, group.session, 1, 100_000) in meter.charges
+    assert group.core(1).meter.stuck[:2] == (group.clients[0].client_id, group.session)
+
+
+def test_the_client_is_charged_before_any_replica_can_answer_it():
+    group, operation = without_replica_3()
+    assert group.core(0).meter.stuck == (group.clients[0].client_id, group.session, operation, 100_000)
 
 
 def test_stuck_1_catching_the_interrupt_does_not_help():

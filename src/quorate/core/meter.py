@@ -3,16 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Container
-from typing import Final
+from typing import Final, NamedTuple
 
 Charge = tuple[bytes, int, int, int, int]
 """A usage record: client, message kind, session or nonce, operation count, and microseconds."""
-REQUEST, READ, AWAIT, DROP = range(4)
+REQUEST, READ, AWAIT = range(3)
 WATCH_SLOWDOWN: Final = 6
 """The watches of throttled clients get 1 / WATCH_SLOWDOWN of the time. That is half of their share, so their
 messages still get through."""
 WATCH_CREDIT: Final = 10_000
 """Maximum unused time, in microseconds, that the watches of throttled clients can save up for a burst."""
+
+
+class StuckCall(NamedTuple):
+    """A call on which the replicas are voting (STUCK-3)."""
+
+    client: bytes
+    session: int
+    operation: tuple[int, bytes, int]
+    """Its sequence number, batch digest and position."""
+    limit: int
+    """`call_cpu_ms`, in microseconds."""
 
 
 class Meter:
@@ -21,6 +32,8 @@ class Meter:
     def __init__(self) -> None:
         self.clock: Callable[[], int] | None = None
         self.charges: list[Charge] = []
+        self.stuck: StuckCall | None = None
+        """Set in each turn of a vote, and cleared by the runtime."""
         self.throttled: Container[bytes] = ()
         """The clients that use more than their share of service time, in total or on one connection."""
         self.is_contended = True

@@ -16,7 +16,7 @@ from typing import Final
 from quorate import features
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.guard import Poll, waiting_record
-from quorate.core.meter import DROP
+from quorate.core.meter import StuckCall
 from quorate.core.ports import Opened
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import Stuck
@@ -86,6 +86,7 @@ def settle(core: Core) -> bool:
         patience = SLOWEST_PEER * core.settings.call_cpu_ms + core.settings.view_change_timeout_max_ms
         guard.poll = Poll(record.operation, core.now + patience * MILLISECOND)
     poll = guard.poll
+    _charge(core, record)
     if record.stance is Stance.STUCK and (vote := choose_vote(core, poll)) is not None:
         voted = record._replace(stance=vote)
         if _keep(core, voted):
@@ -116,19 +117,21 @@ def conclude(core: Core, poll: Poll, record: StuckRecord) -> bool:
     name = label(record.sequence_number, record.position)
     if outcome is Stance.DROP:
         core.note("operation-dropped", operation=name, why=record.cause)
-        _charge(core, record)
     else:
         core.note("operation-resumed", operation=name, why=record.cause)
     return True
 
 
 def _charge(core: Core, record: StuckRecord) -> None:
-    """Charge the whole limit to the client of a dropped operation, so that its retries yield to other clients."""
+    """Charge a stuck operation to its client, so that its retries yield to other clients.
+
+    The end of the vote would be too late: a faster quorum may have answered, and the retry may be here already.
+    """
     batch, position = core.log.batch(record.digest), record.position
     for request in () if batch is None else batch.requests:
         if 0 <= position < len(request.operations):
-            began = core.meter.now() - core.settings.call_cpu_ms * MILLISECOND
-            core.meter.charge(request.client, DROP, request.session, 1, began)
+            limit = core.settings.call_cpu_ms * MILLISECOND
+            core.meter.stuck = StuckCall(request.client, request.session, record.operation, limit)
         position -= len(request.operations)
 
 

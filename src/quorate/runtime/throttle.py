@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from quorate.core.meter import AWAIT, DROP, REQUEST, Meter
+from quorate.core.meter import AWAIT, REQUEST, Meter
 from quorate.errors import AuthenticationFailed, MalformedMessage
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.digests import request_digest
@@ -19,7 +19,6 @@ from quorate.messages.proofs import Attest, FetchEvidence
 from quorate.messages.protocol import OPERATIONS_MAX, Request
 from quorate.messages.reads import ADVICE_LASTS, Await, Read
 from quorate.runtime.accounts import DEBT_MAX, Accounts
-from quorate.runtime.penalties import Penalties
 from quorate.runtime.ports import Link
 
 CHARGED: Final = (Request, Read, Await, Attest, FetchEvidence)
@@ -67,7 +66,6 @@ class Throttle:
         self._proposed = proposed
         self._advice = advice
         self.accounts: Final[Accounts[Link]] = Accounts()
-        self._penalties: Final = Penalties()
         self._queues: dict[Link, deque[_Held]] = {}
         self._requests: dict[bytes, tuple[Link, _Held]] = {}
         self._bytes: Counter[bytes] = Counter()
@@ -87,7 +85,7 @@ class Throttle:
     def _hold(self, link: Link, frame: bytes, now: int) -> bool:
         """Queue a frame, or drop it if its connection is suspended or its client's queue is full. Return False if it
         need not wait."""
-        is_suspended = self._penalties.is_suspended(link, now)
+        is_suspended = self.accounts.is_suspended(link.peer.public_key, link, now)
         if not (is_suspended or link in self._queues or self.accounts.is_heavy(link.peer.public_key, link)):
             return False
         try:
@@ -141,23 +139,21 @@ class Throttle:
         """Charge the work measured by the core to client accounts, and advise heavy connections of a batch size."""
         accounts, charges = self.accounts, self.meter.charges
         if accounts.review(now):
-            self.meter.throttled = accounts.throttled | self._penalties.clients(now)
             self._advise(now)
+        if (call := self.meter.stuck) is not None:
+            accounts.note_stuck(call, self._origin(call.client, True, call.session), now)
+            self.meter.stuck = None
         for key, kind, number, operations, work in charges:
-            link = self._origin(key, kind in (REQUEST, DROP), number)
-            if kind == DROP and link is not None:
-                self._penalties.note_drop(link, work, now)
-                self.meter.throttled = accounts.throttled | self._penalties.clients(now)
+            link = self._origin(key, kind == REQUEST, number)
             backlog = 0 if link is None or kind == AWAIT else len(self._queues.get(link, ()))
             factor = FLOOD_FACTOR if backlog > FLOOD_FRAMES else 1
             accounts.charge(key, link, work + OPERATION_OVERHEAD * operations, now, factor, operations)
             if kind != AWAIT:
                 accounts.note_activity(key, link, now)
-                self._penalties.note_activity(link, now)
                 if accounts.is_heavy(key, link):
                     self._busy_until = 0  # the measured work replaces the estimate
         charges.clear()
-        self.meter.is_contended = accounts.is_contended(now)
+        self.meter.throttled, self.meter.is_contended = accounts.throttled, accounts.is_contended(now)
 
     def charge_reception(self, link: Link, began: int, now: int) -> None:
         """Charge a client for the time spent receiving its frame, since *began* on the meter's clock."""
@@ -167,7 +163,6 @@ class Throttle:
         """Forget a link that is closed."""
         while link in self._queues:
             self._remove(link, self._queues[link][0])
-        self._penalties.discard(link)
         self.accounts.close(link.peer.public_key, link)
 
     def _resume_at(self) -> int:
