@@ -15,7 +15,7 @@ from quorate.cli.common.terminal import Terminal
 from quorate.client.changes import DesiredChange, exchange, named_replicas, next_step, preview
 from quorate.config import Member
 from quorate.core.quorum import quorums_of
-from quorate.errors import ConfigurationError, RequestTimeout
+from quorate.errors import ConfigurationError, RequestFailed, RequestTimeout
 from quorate.folders.member_folders import create_member
 from quorate.messages.report import read_report
 from support.answers import answers_of
@@ -128,6 +128,19 @@ def test_busy_replicas_get_the_whole_timeout():
         configuration=FIRST, inspections=SimpleNamespace(ask=inspect), next_configuration=asyncio.Event().wait
     )
     assert asyncio.run(changing.standing_of(client, 60)).working == KEYS
+
+
+def test_a_change_waits_for_the_vote_on_a_stuck_call_and_then_names_it():
+    async def inspect(replica_id, timeout):
+        return replace(read_report(answers_of(4)[replica_id]), service_trouble=next(troubles, None))
+
+    troubles = iter(["operation 3.0 is stuck"] * 8)
+    client = SimpleNamespace(
+        configuration=FIRST, inspections=SimpleNamespace(ask=inspect), next_configuration=lambda: asyncio.Event().wait()
+    )
+    with pytest.raises(RequestFailed, match=r"nothing was changed.*operation 3\.0 is stuck"):
+        asyncio.run(changing.until_executing(client, 0))
+    assert asyncio.run(changing.until_executing(client, 600)).working == KEYS
 
 
 @pytest.mark.parametrize("count", range(1, 14))

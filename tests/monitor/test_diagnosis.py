@@ -178,3 +178,10 @@ def test_a_service_of_the_user_may_be_why_states_differ() -> None:
     assert "bank is not deterministic" in describe_cause("bank")
     assert all("`quorate repair DIR`" in describe_cause(name) for name in ("bank", "shop:Shop", "redis"))
     assert "deterministic" not in describe_cause("quorate.files")
+
+
+def test_suspended_timers_are_named_if_a_correct_replica_reports_them(cluster_folder: ClusterFolder) -> None:
+    told = {"suspended_timers": ["Shop.loop"]}
+    assert not found(cluster_folder, told).notes
+    (note,) = found(cluster_folder, told, told).notes
+    assert "the timers of `Shop.loop` are suspended" in note

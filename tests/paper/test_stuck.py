@@ -4,7 +4,9 @@ from contextlib import suppress
 
 import pytest
 
+from quorate.core import reads
 from quorate.core.guard import OwnTrouble
+from quorate.core.ports import Context
 from quorate.core.state import Mode
 from quorate.errors import NotReady
 from quorate.lab.sim.stuck_calls import MemoryAttempts
@@ -138,3 +140,14 @@ def test_stuck_6_a_replica_without_its_records_ends_with_the_state_after_the_dro
     group.restart(3, (), lost_votes=True)
     group.advance(5000)
     assert (group.totals(), group.core(3).mode) == ([1] * 4, Mode.NORMAL)
+
+
+def test_an_interrupted_read_is_not_reported_as_an_exception_of_the_service():
+    def query(operation, context):
+        raise OwnTrouble("it exceeded call_cpu_ms of 100")
+
+    group = SlowGroup()
+    group.services[0].query = query
+    assert reads.look(group.core(0), b"get", Context(b"", 0, b"", 0)) is None
+    (incident,) = group.replicas[0].report().incidents
+    assert "could not finish a read" in incident

@@ -28,6 +28,7 @@ from quorate.folders.folder import KEY_FILE, client_folder_of, identify
 from quorate.host.own_command import own_name
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
+from quorate.wording import printable
 
 
 class Change:
@@ -48,7 +49,7 @@ class Change:
         key_file = client_folder_of(self._options.directory) / KEY_FILE
         passphrase = self._options.ui.passphrase(key_file) if is_encrypted(key_file) else None
         async with connect(self._options.directory, passphrase=passphrase) as client:
-            standing = await standing_of(client, self._options.timeout)
+            standing = await until_executing(client, self._options.timeout)
             refuse_old_format(standing)
             refuse_outdated_clients(standing, self._options.ignore_old_clients)  # before any folder is made
             pending = await self._resumed(client, standing) or self._begun(standing.configuration, make_wish(standing))
@@ -145,7 +146,7 @@ class Change:
         self._watcher.tell(f"afterwards{in_steps}: {describe_group(len(steps[-1].replicas))}")
         if standing.change is not None or not self._watcher.confirm("Go on?"):
             return standing
-        later = await standing_of(client, self._options.timeout)
+        later = await until_executing(client, self._options.timeout)
         if later.configuration.number != standing.configuration.number:
             raise RequestFailed(f"nothing was changed: another change came first; `{own_name()} member list` shows it")
         await self._checked_steps(later, wish)
@@ -191,6 +192,23 @@ class Change:
             if not made:  # the same newcomers might be refused for ever
                 self._file.remove()
             raise
+
+
+async def until_executing(client: AsyncClient, timeout: float) -> ClusterStatus:
+    """Poll the status while the service stops the cluster, as in the vote on a stuck call. Such replicas count as
+    failed, but replacing them would not help. Raises RequestFailed after *timeout* seconds."""
+    deadline = time.monotonic() + timeout
+    while True:
+        standing = await standing_of(client, timeout)
+        stopped = next((one for one in standing.report.replicas if one.service_trouble), None)
+        if stopped is None or standing.report.faults_left >= 0:
+            return standing
+        if time.monotonic() >= deadline:
+            raise RequestFailed(
+                f"nothing was changed: repeat the command when `{own_name()} status` says that the cluster works, or "
+                f"give a longer --timeout. Replica {stopped.id} says: {printable(str(stopped.service_trouble))}"
+            )
+        await asyncio.sleep(LOOK_SECONDS)
 
 
 def _other_meaning(pending: PendingChange) -> RequestFailed:

@@ -21,6 +21,7 @@ from typing import Final
 from quorate.core import admission
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.execution import only_reads
+from quorate.core.guard import OwnTrouble
 from quorate.core.meter import READ
 from quorate.core.ports import Context, Opened
 from quorate.core.waiting import WaitingRead
@@ -135,6 +136,9 @@ def look(core: Core, operation: bytes, context: Context) -> Answer | None:
             core.refuse("READ", WRITES, context.client.hex()[:8])
             return None
         result: object = core.service.query(operation, context)
+    except OwnTrouble:
+        core.refuse("SERVICE", "could not finish a read, so it is ordered; the log has the cause", "query")
+        return None
     except Exception as error:  # noqa: BLE001 - whatever a service raises
         core.refuse("SERVICE", f"raised {type(error).__name__}", "query")
         return None

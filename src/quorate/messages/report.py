@@ -178,6 +178,8 @@ class Report(Struct, frozen=True, kw_only=True):
     damaged_files: list[str] = []
     class_versions: list[str] = []
     class_version: str | None = None
+    suspended_timers: list[str] = []
+    """Some of the methods whose timers wait for another version of the classes."""
     approvals_needed: int | None = None
     approved_version: str | None = None
     disk: Disk | None = None

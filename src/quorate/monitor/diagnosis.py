@@ -57,6 +57,7 @@ def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
         problems += who_lacks_format([replica for replica in replicas if replica.reachable], present)
     for apart, text in clocks(replicas):
         (problems if apart > 1000 * terms.clock_skew_ms else notes).append(text)
+    notes += suspended_timers(replicas, terms.quorums)
     notes += [text for _, text in agreed_time(replicas, terms.quorums)]
     notes += [*certificates(replicas), *_versions(replicas, terms.quorums), *full_clients(replicas, terms.quorums)]
     return Findings(problems, notes)
@@ -204,6 +205,16 @@ def full_clients(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]
         yield (
             f"{name} is at its limit of connections, so new ones are refused: "
             "use more keys, or raise sessions_per_client with `quorate settings`"
+        )
+
+
+def suspended_timers(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
+    """Yield a note for each method whose timers are suspended at f + 1 or more replicas."""
+    told = Counter(name for replica in replicas for name in set(replica.suspended_timers))
+    for name in sorted(name for name, count in told.items() if count >= quorums.weak):
+        yield (
+            f"the timers of `{name}` are suspended, as one was dropped or skipped: "
+            "correct the code, and run `quorate upgrade DIR MODULE`"
         )
 
 

@@ -228,12 +228,12 @@ def take_due(rows: Rows, time: int) -> tuple[int, Timer] | None:
 
 def suspend(rows: Rows, timer: Timer) -> None:
     """Suspend all timers that call this timer's method, until `resume_all`."""
-    rows.put(_SUSPENDED, encode(sorted({*_suspended(rows), (timer.kind, timer.method)})))
+    rows.put(_SUSPENDED, encode(sorted({*suspended(rows), (timer.kind, timer.method)})))
 
 
 def is_suspended(rows: Rows, timer: Timer) -> bool:
     """Whether timers for this timer's method are suspended."""
-    return (timer.kind, timer.method) in _suspended(rows)
+    return (timer.kind, timer.method) in suspended(rows)
 
 
 def resume_all(rows: Rows) -> None:
@@ -241,7 +241,8 @@ def resume_all(rows: Rows) -> None:
     rows.put(_SUSPENDED, None)
 
 
-def _suspended(rows: Rows) -> list[tuple[str, str]]:
+def suspended(rows: Rows) -> list[tuple[str, str]]:
+    """Return the class and the name of each method whose timers are suspended."""
     row = rows.get(_SUSPENDED)
     return [] if row is None else _read_suspended(row)
 

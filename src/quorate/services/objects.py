@@ -538,6 +538,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         version: str | None = self.table.get(VERSION_KEY)
         return version
 
+    def suspended_timers(self) -> list[str]:
+        """The methods whose timers wait for another version, as `Class.method`."""
+        return [f"{kind}.{method}" for kind, method in timers.suspended(ChangedRows(self.table))]
+
     def needed_versions(self) -> set[str]:
         """The version in force, and those that a later call may need for a migration or a conversion."""
         row = self.table.get(CATALOGUE)

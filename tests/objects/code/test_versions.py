@@ -161,6 +161,7 @@ def test_only_another_version_resumes_suspended_timers(machine: Machine, state_f
         assert ask(SWITCH, version, permitted_version=version) is None
         machine.service.tick(next(ticks))
         assert ask("deposit", 0) == expected
+        assert machine.service.suspended_timers() == ([] if expected else ["Account.deposit"])
 
 
 def test_a_class_may_say_what_becomes_of_its_old_fields(machine: Machine) -> None:

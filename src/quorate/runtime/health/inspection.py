@@ -153,7 +153,7 @@ class Inspector:
         others = [other for other in range(folder.configuration.replica_count) if other != folder.replica_id]
         told = self._with_clients(self._among_the_others(self.brief_report()))
         wall, (turns, native_turns) = clock.wall(), driver.turn_counts or (None, None)
-        differs_at = replica.core.replay.differs_at
+        differs_at, service = replica.core.replay.differs_at, unwrapped(found.service)
         return replace(
             told,
             replay_differs_at=differs_at if differs_at > told.last_executed else 0,
@@ -181,7 +181,8 @@ class Inspector:
             recent_view_changes=health.recent_view_changes,
             certificate_expires=health.certificate_expires,
             certificate_refused=health.certificate_refused,
-            class_versions=_versions_of(unwrapped(found.service)),
+            class_versions=_versions_of(service),
+            suspended_timers=service.suspended_timers()[:_NAMES_MAX] if isinstance(service, ObjectsService) else [],
             class_version=_version_in_force(found.service, replica),
             approvals_needed=replica.core.tables.approvals.policy.needed,
             approved_version=replica.core.tables.approvals.permitted_version or None,
