@@ -35,7 +35,6 @@ from quorate.messages.protocol import (
     BackupPieces,
     Batches,
     Checkpoint,
-    Decided,
     FetchBackup,
     FetchLog,
     FetchState,
@@ -104,25 +103,6 @@ def on_fetch_log(core: Core, opened: Opened) -> None:
     allowance.charge(core, asker, count, 0)
     if entries := retransmission.decided_claims(core, range(message.after + 1, message.after + 1 + count)):
         core.reply(LogEntries(message.client, entries, core.replica_id))
-
-
-def position(core: Core) -> int:
-    """Return the sequence number after which this replica needs the log."""
-    return core.last_executed if core.transfer is None else core.transfer.sequence_number
-
-
-def note_log_source(core: Core, opened: Opened) -> None:
-    """ST-9: remember the sender of a DECIDED if it has the next batch that this replica needs."""
-    message, after = opened.message, position(core)
-    assert isinstance(message, Decided)
-    if any(entry.sequence_number == after + 1 for entry in message.entries):
-        core.log_sources[message.replica] = after
-
-
-def on_decided(core: Core, opened: Opened) -> None:
-    """Handle the DECIDED claims in a response to FETCH-LOG (DEC-2)."""
-    note_log_source(core, opened)
-    retransmission.on_decided(core, opened)
 
 
 def on_batches(core: Core, opened: Opened) -> None:
@@ -200,12 +180,13 @@ def poll(core: Core) -> None:
     timers.executed_at_status, timers.status_due = core.last_executed, core.now + core.status_interval
     retransmission.forget_needless(core)
     tables = core.tables if transfer is None else transfer.tables
-    may_fetch_log = position(core) and tables is not None and tables.state_format >= features.NEWCOMERS_FOLLOW_LOG
+    position = retransmission.log_position(core)
+    may_fetch_log = position and tables is not None and tables.state_format >= features.NEWCOMERS_FOLLOW_LOG
     fetched_bytes = 0 if transfer is None else max(1, transfer.fetched_bytes)
     for peer in state_transfer.others(core):
         core.send(peer, FetchState(0, (), core.replica_id))
         if may_fetch_log:
-            core.send(peer, FetchLog(core.auth.public_key, position(core), (), fetched_bytes))
+            core.send(peer, FetchLog(core.auth.public_key, position, (), fetched_bytes))
 
 
 def fetch_batches(core: Core) -> None:

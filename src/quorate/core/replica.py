@@ -84,13 +84,13 @@ DISPATCH: Final[dict[Mode, dict[type, Handler]]] = {
     },
     Mode.LEARNING: {
         protocol.StatePieces: newcomers.on_state_pieces,
-        protocol.Decided: newcomers.on_decided,
+        protocol.Decided: retransmission.on_decided,
         protocol.Batches: newcomers.on_batches,
     },
     Mode.JOINING: {
         protocol.Checkpoint: checkpoints.on_checkpoint,
         protocol.Status: recovery.on_status,
-        protocol.Decided: newcomers.note_log_source,
+        protocol.Decided: retransmission.note_log_source,
         protocol.FetchBatches: pings.on_ping_or_pong,
         protocol.StatePieces: state_transfer.on_state_pieces,
         protocol.NewKey: session_keys.on_new_key,

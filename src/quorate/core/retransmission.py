@@ -315,9 +315,9 @@ def on_decided(core: Core, opened: Opened) -> None:
     if reason is not None:
         admission.refuse(core, message, reason)
         return
+    if core.transfer is not None or core.mode is Mode.LEARNING:
+        note_log_source(core, opened)
     for entry in message.entries:
-        if core.transfer is not None and entry.sequence_number == core.transfer.sequence_number + 1:
-            core.log_sources[message.replica] = core.transfer.sequence_number
         if entry.sequence_number <= core.last_executed or not core.log.in_window(entry.sequence_number):
             continue
         slot = core.log.slot(entry.sequence_number)
@@ -327,6 +327,19 @@ def on_decided(core: Core, opened: Opened) -> None:
             decide(core, slot, entry.digest)
             core.touched.add(entry.sequence_number)
             core.trace("decided", sequence_number=entry.sequence_number, digest=entry.digest)
+
+
+def log_position(core: Core) -> int:
+    """Return the sequence number after which this replica needs the log."""
+    return core.last_executed if core.transfer is None else core.transfer.sequence_number
+
+
+def note_log_source(core: Core, opened: Opened) -> None:
+    """ST-9: remember the sender of a DECIDED if it has the next batch that this replica needs."""
+    message, after = opened.message, log_position(core)
+    assert isinstance(message, Decided)
+    if any(entry.sequence_number == after + 1 for entry in message.entries):
+        core.log_sources[message.replica] = after
 
 
 def fetch(core: Core, digests: list[bytes]) -> None:
