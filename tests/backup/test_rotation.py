@@ -1,11 +1,15 @@
 """Which backups a folder keeps."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from click.testing import CliRunner
 
 from quorate.backup.rotation import path_after_gap, rotating
 from quorate.cli.main import cli
 from quorate.errors import BackupRefused, ConfigurationError
+from quorate.folders.member_folders import save_configuration
+from support.deadlines import scaled
 
 CLUSTER = "a" * 32
 
@@ -38,6 +42,12 @@ def test_regular_backups_continue_during_gaps(tmp_path, day, period, is_extra):
     (tmp_path / f"aaaaaaaa-000002-203001{day:02}T035500Z.extra.backup").touch()
     path = path_after_gap(tmp_path / f"aaaaaaaa-000003-203001{day:02}T040000Z.backup", period)
     assert path.name.endswith(".extra.backup") == is_extra
+
+
+def test_a_client_can_save_a_new_configuration_in_the_folder_of_its_backup(cluster_folder):
+    folder, configuration = cluster_folder.client(), cluster_folder.configuration
+    with ThreadPoolExecutor() as pool, rotating(folder, CLUSTER, 1):
+        assert pool.submit(save_configuration, folder, configuration).exception(scaled(20)) is None
 
 
 def test_a_failed_backup_removes_nothing(tmp_path):

@@ -19,6 +19,8 @@ FULL: Final = ".backup"
 INCREMENT: Final = ".increment"
 _EXTRA: Final = ".extra"
 _NAME: Final = r"-\d+-\d{8}T\d{6}Z\.(backup|extra\.backup|increment)"
+_LOCK: Final = ".backup.lock"
+"""The folder itself is not locked: it may be the client's, which locks it to save a new configuration."""
 _DAY_SECONDS: Final = 86_400
 
 
@@ -78,9 +80,11 @@ def rotating(folder: Path, cluster_id: str, keep: int | None) -> Iterator[tuple[
             if not folder.exists():
                 folder.mkdir(mode=0o700)
                 sync_folder(folder.absolute().parent)
-            lock = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-            stack.callback(os.close, lock)
+            lock = stack.enter_context((folder / _LOCK).open("ab"))
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if not os.fstat(lock.fileno()).st_nlink:  # its holder has removed it since it was opened
+                raise BlockingIOError
+            stack.callback((folder / _LOCK).unlink, missing_ok=True)
             for path in folder.iterdir():
                 if re.fullmatch(rf"\.{cluster}{_NAME}-[0-9a-f]+", path.name):  # `put_in_place` in a run that was killed
                     path.unlink()
