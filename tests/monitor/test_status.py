@@ -1,6 +1,8 @@
 """`quorate status`: what it imports, what it advises, and that no report makes it or `doctor` fail."""
 
+import asyncio
 import json
+import socket
 import subprocess
 import sys
 
@@ -9,7 +11,9 @@ import pytest
 
 from quorate.admin.standing import ClusterStatus
 from quorate.cli import doctor, status
+from quorate.client.aio import connect
 from quorate.config import Settings
+from quorate.errors import ClusterUnreachable
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.messages.reasons import Code
@@ -17,9 +21,12 @@ from quorate.messages.report import Report, read_report
 from quorate.monitor.answering import can_vote
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.doctor import Evidence, Trial, examine
+from quorate.monitor.health import assess, describe_report, suggest_disaster_recovery
 from quorate.monitor.rolling import doubt
+from quorate.monitor.survey import survey
 from quorate.runtime.lifetime import mark_started
 from support.answers import SILENT, answers_of, disk, health_of, parsed
+from support.deadlines import scaled
 
 NOT_NEEDED = {
     *("quorate.backup", "quorate.core.replica", "quorate.files", "quorate.lab.sim", "quorate.objects", "quorate.redis"),
@@ -46,6 +53,24 @@ def test_it_imports_neither_the_replica_nor_any_service(tmp_path):
     assert not imported & NOT_NEEDED
     assert "start the cluster" in json.loads(done.stdout)["notes"][0]
     assert "disaster recovery" in json.loads(done.stdout)["notes"][1]
+
+
+def test_a_replica_that_is_too_busy_to_answer_is_not_taken_for_lost(tmp_path):
+    async def ask():
+        async with asyncio.timeout(scaled(20)), connect(cluster.path, wait_seconds=0) as client:
+            while (answers := await survey(client, 0.05))[0].code is Code.OTHER:
+                pass
+            with pytest.raises(ClusterUnreachable, match="busy with a long call"):
+                await client.wait_connected(0.01)
+            return assess(cluster.configuration, answers)
+
+    with socket.create_server((LOOPBACK, 0)) as listener:  # the kernel accepts for a process that runs a long call
+        cluster = create_cluster(tmp_path / "cluster", [listener.getsockname()], "redis", Settings())
+        health = asyncio.run(ask())
+    assert not health.healthy
+    assert "long call" in describe_report(health)
+    assert "is it running" not in health.replicas[0].reason
+    assert not list(suggest_disaster_recovery(health))
 
 
 def test_it_names_a_folder_to_start_only_if_that_has_run(cluster_folder):

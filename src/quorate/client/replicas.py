@@ -55,6 +55,7 @@ _REMEDIES: Final = {
     ),
 }
 """Suggested remedies for permanent refusals."""
+_BUSY: Final = "a silent replica may be suspended, or busy with a long call: wait, or read its log"
 _ODD_REPLICA: Final = (
     "more replicas accept this client's cluster.toml than refuse it, so a replica that refuses it probably runs from "
     "an old folder: after a restore give it the folder that `quorate restore` made, otherwise the others' cluster.toml"
@@ -209,12 +210,14 @@ class Replicas:
         return "; ".join(missing)
 
     def remedy(self, *replica_ids: int) -> str:
-        """What to do if replicas refuse this client; empty if none does."""
+        """What to do if replicas refuse this client or keep it waiting; empty if none does."""
         codes = [self.failure_code(replica_id) for replica_id in range(len(self._dialers))]
         asked = [self.failure_code(replica_id) for replica_id in replica_ids] or codes
         if Code.OTHER_CLUSTER in asked and len(self.connected) > codes.count(Code.OTHER_CLUSTER):
             return _ODD_REPLICA
-        return next((remedy for code, remedy in _REMEDIES.items() if code in asked), "")
+        missing = len(replica_ids) or self._enough - len(self.connected)
+        otherwise = _BUSY if 0 < missing <= asked.count(Code.HANDSHAKE_SILENT) else ""
+        return next((remedy for code, remedy in _REMEDIES.items() if code in asked), otherwise)
 
     def refusal(self) -> RequestRefused | None:
         """Return the error with which a quorum refuses this client, or None if no quorum does."""

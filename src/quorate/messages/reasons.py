@@ -12,6 +12,8 @@ class Code(StrEnum):
     OTHER = auto()
     CONNECTION_REFUSED = auto()
     HANDSHAKE_CLOSED = auto()
+    HANDSHAKE_SILENT = auto()
+    """The peer's kernel has accepted the connection, so a process listens there, but that has not answered."""
     FRAME_TOO_LARGE = auto()
     OVERLOADED = auto()
     OTHER_CLUSTER = auto()

@@ -58,6 +58,11 @@ class Replica(Answer, frozen=True, kw_only=True):
         """Whether the replica answered."""
         return self.reason is None
 
+    @property
+    def is_silent(self) -> bool:
+        """Whether the replica accepts connections but does not answer, as during a long call."""
+        return self.reason_code is Code.HANDSHAKE_SILENT
+
     def as_json(self) -> dict[str, object]:
         """The replica's row in `quorate status --json`."""
         always = ("id", "name", "address", "reachable", "has_other_classes", "status", "reason")

@@ -197,6 +197,12 @@ def describe_report(report: Health) -> str:
     if faults_left < 0 <= faults_left + len(untrusted):
         which = "certificate of {} is" if len(untrusted) == 1 else "certificates of {} are"
         return f"n={n} f={f}; this client finds no quorum, as the {which.format(name_replicas(untrusted))} not accepted"
+    silent = [replica.id for replica in report.replicas if replica.is_silent]
+    if faults_left < 0 <= faults_left + len(silent):
+        return (
+            f"n={n} f={f}; it waits for {name_replicas(silent)}, listening but silent, as during a long call: "
+            "look for `service-is-slow` in the log, or run this command with the replica's folder in DIR"
+        )
     if not any(replica.reachable for replica in report.replicas):
         return f"n={n} f={f}; it has stopped, or this machine reaches none of its replicas"
     if report.stalled_seconds is not None:
@@ -209,8 +215,8 @@ def describe_report(report: Health) -> str:
 
 
 def suggest_disaster_recovery(report: Health) -> Iterator[str]:
-    """Suggest disaster recovery if no quorum is reachable. A replica that refuses this client counts as running."""
-    missing = sum(not replica.reachable and not fault_of(replica) for replica in report.replicas)
+    """Suggest disaster recovery if no quorum is reachable. A replica that listens counts as running."""
+    missing = sum(not (replica.reachable or replica.is_silent or fault_of(replica)) for replica in report.replicas)
     if not report.is_refused and report.n - missing < quorums_of(report.n).quorum:
         yield (
             "if the unreachable replicas are permanently lost, keep all remaining folders and follow "

@@ -125,6 +125,7 @@ _TEXTS: Final = {
 _CODES: Final = {
     Refusal.VERSION: Code.OTHER_VERSION,
     Refusal.CLUSTER: Code.OTHER_CLUSTER,
+    Refusal.SILENCE: Code.HANDSHAKE_SILENT,
     Refusal.WITHOUT_TLS: Code.OTHER_TRANSPORT,
     Refusal.WITH_TLS: Code.OTHER_TRANSPORT,
     Refusal.CERTIFICATE: Code.CERTIFICATE_INVALID,
@@ -133,6 +134,7 @@ _CODES: Final = {
     Refusal.MOVED: Code.OTHER_CONFIGURATION,
 }
 _THEIR_CODES: Final = _CODES | {
+    Refusal.SILENCE: Code.OTHER,
     Refusal.UNKNOWN_KEY: Code.OWN_KEY_REFUSED,
     Refusal.CERTIFICATE: Code.OWN_CERTIFICATE_REFUSED,
 }

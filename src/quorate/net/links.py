@@ -70,6 +70,7 @@ _OTHER_ADDRESS_SECONDS: Final = 1.0
 status` waits only two seconds, and a member reached before is more likely restarting than moved."""
 _STEADY_SECONDS: Final = 1.0
 """Lifetime after which a link counts as successful, which resets the reconnection backoff."""
+_NOT_REACHED: Final = Reason("no answer yet")
 _LIMITS: Final = LinkLimits()
 Tell = Callable[[str, str], None]
 """Called with the peer's address and the reason when either side refuses a handshake."""
@@ -341,7 +342,7 @@ class Dialer:
         """The open link; None: there is none."""
         self.dropped = 0
         """Number of frames dropped because there was no link."""
-        self._failure = Reason("no answer yet")
+        self._failure = _NOT_REACHED
         self._host, self._port, self._name = host, port, host_name(host)
         self._dialed: tuple[str, int] | None = None
         """The address that was tried last."""
@@ -455,6 +456,8 @@ class Dialer:
             if self.link is not None:
                 self.link.connection_lost(None)
             raise
+        if self._failure is _NOT_REACHED:  # `quorate status` does not wait for the handshake's timeout
+            self._failure = Reason(Refusal.SILENCE.text, Code.HANDSHAKE_SILENT)
 
     def _greet(self) -> asyncio.Protocol:
         limits = self._opener.limits
