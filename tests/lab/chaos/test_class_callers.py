@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -27,8 +30,8 @@ class Replicas:
 
     configuration = SimpleNamespace(state_format=STATE_FORMAT)
 
-    def __init__(self, fault: Fault) -> None:
-        self.service: Any = load_service("objects")
+    def __init__(self, fault: Fault, service: str = "objects") -> None:
+        self.service: Any = load_service(service)
         self.asked = 0
         self.fault = fault
 
@@ -104,11 +107,49 @@ def test_what_was_executed_twice_or_is_lost_is_noticed(fault: Fault, monkeypatch
     assert all("the class itself says" in problem for problem in found)
 
 
+@pytest.mark.parametrize(("position", "is_right"), [(40, False), (53, True), (65, False)])
+def test_a_restore_must_have_the_calls_of_its_moment(
+    position: int, is_right: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(class_callers, "_THINK_SECONDS", 0.0)
+    service = f"warehouse_{position}"
+    shutil.copy(Path(__file__).with_name("warehouse.py"), tmp_path / f"{service}.py")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    copy: Any = Replicas(honest, service)
+    times = {}
+
+    def copying(replicas: Replicas, operation: bytes) -> bytes:
+        times[replicas.asked], copy.asked = now(), replicas.asked
+        if replicas.asked <= position:
+            with suppress(RequestTimeout):
+                unknown(copy, operation)
+        return unknown(replicas, operation)
+
+    async def run() -> list[str]:
+        replicas: Any = Replicas(copying, service)
+        callers = ClassCallers({"client 0-0": (replicas, 1.0)}, service, seed=5)
+        callers.start()
+        while replicas.asked < 80:
+            await asyncio.sleep(0)
+        await callers.stop(60)
+        count, found = await callers.check_copy(copy, times[50], times[55])
+        assert count > 3
+        return found
+
+    assert (asyncio.run(run()) == []) == is_right
+
+
 def test_an_answer_that_depends_on_the_time_is_not_judged() -> None:
     expected = ObjectModel("quorate.Lock", "x", "objects")
     acquire = encode_all([Call("quorate.Lock", "x", "acquire", msgspec.Raw(encode([5.0])))], ())
     assert expected.answer(acquire) is None
     assert not expected.is_foreseeable
+
+
+def test_a_token_is_not_judged_as_a_restore_raises_it() -> None:
+    put = encode_all([Call("quorate.Queue", "x", "put", msgspec.Raw(encode(["job"])))], ())
+    assert ObjectModel("quorate.Queue", "x", "objects").answer(put) is None
 
 
 def test_other_services_are_refused() -> None:

@@ -258,11 +258,11 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
     gateways = [(LOOPBACK, port) for port in free_ports(len(GATEWAYS))] if uses_gateways else []
     async with _cluster(folder, terms, gateways) as machines:
         clients = machines.clients
-        work = _callers(terms, clients, gateways)
+        work = callers = _callers(terms, clients, gateways)
         if terms.entries:
             work = CombinedWorkload([work, await _fill(terms, clients[-1], progress)])
         if terms.has_changes and not terms.has_default_settings:
-            increments = Increments(machines, folder / "cluster", work, terms.seed, partial(progress.tell, 0))
+            increments = Increments(machines, folder / "cluster", callers, terms.seed, partial(progress.tell, 0))
             await increments.collect()
             work = CombinedWorkload([work, increments])
         course = ChaosRun(machines, clients[0], work, progress.tell)

@@ -4,16 +4,16 @@ Each object has one caller, which makes its calls sequentially. A local instance
 the replicas' results. After a call with an unknown outcome, which may still execute, the caller moves to a new object.
 A final call on each object checks that every acknowledged call took effect exactly once.
 
-Results that depend on time, randomness, the caller, a timer or other objects cannot be predicted. After such a result,
-the object is no longer checked.
+Results that depend on time, randomness, the caller, a timer, a restore or other objects cannot be predicted. After such
+a result, the object is no longer checked.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from random import Random
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -37,9 +37,17 @@ _BURST_OBJECTS: Final = 10
 _THINK_SECONDS: Final = 0.1
 _KEYED_SHARE: Final = 0.2
 """Share of the calls that are sent twice with an idempotency key."""
+_COPY_CALLS: Final = 8
+"""Number of random calls that compare an object of a restored copy with its model."""
 _SHOWN: Final = 80
 _CONTEXTS: Final = (Context(b"a" * 32, 10**15, b"a" * 32, 1), Context(b"b" * 32, 2 * 10**15, b"b" * 32, 2))
 """Two contexts that differ in every field, to detect results that depend on the context."""
+
+
+class _Sent(NamedTuple):
+    operation: bytes
+    invoked: int
+    returned: int | None = None
 
 
 class ObjectModel:
@@ -55,8 +63,11 @@ class ObjectModel:
         """The last call, if its outcome is unknown."""
         self.keyed: tuple[bytes, bytes] | None = None
         """The last answered call with an idempotency key, and its answer."""
+        self.sent: list[_Sent] = []
+        self._service = service
         self._replicas = [_classes(service) for _ in _CONTEXTS]
         self._replicas[0].authority.find = lambda key: Grant(key, "caller", owner="owner")  # only some keys have one
+        self._replicas[0].raise_token_floor(_CONTEXTS[0].time)  # as a restore does
 
     def answer(self, operation: bytes) -> bytes | None:
         """Apply a call and return the expected answer, or None once the object has become unpredictable."""
@@ -79,6 +90,17 @@ class ObjectModel:
             replica.revert()
         self.answer(self.doubtful)
         return {without, self.answer(operation)}
+
+    def states_between(self, since: int, until: int) -> Iterator[ObjectModel]:
+        """Yield a new model for each state that the object may have had in that period."""
+        begun = [call for call in self.sent if call.invoked <= until]
+        ended = (at + 1 for at, call in enumerate(begun) if call.returned is not None and call.returned < since)
+        prefixes = {tuple(begun[:count]) for count in range(max(ended, default=0), len(begun) + 1)}
+        for calls in prefixes | {tuple(call for call in one if call.returned is not None) for one in prefixes}:
+            model = ObjectModel(self.kind, self.name, self._service)
+            for call in calls:
+                model.answer(call.operation)
+            yield model
 
 
 def callers_of_classes(clients: Sequence[AsyncClient], service: str, seed: int) -> ClassCallers:
@@ -124,13 +146,33 @@ class ClassCallers(BaseWorkload):
         """Make a final call on every object, and check its answer."""
         caller = next(iter(self._clients))
         for expected in self._objects:
-            operation = self._sample(expected.kind, expected.name)
+            operation, invoked = self._sample(expected.kind, expected.name), now()
             answers: set[bytes | None] = {None}
             if expected.is_foreseeable:
                 answers = expected.last_answers(operation)
             while (answer := await self._ask(caller, "the end", operation)) is None:
                 await asyncio.sleep(_THINK_SECONDS)
+            expected.sent.append(_Sent(operation, invoked, now()))
             self._compare(expected, operation, answer, answers)
+
+    async def check_copy(self, client: AsyncClient, since: int, until: int) -> tuple[int, list[str]]:
+        """Check that every object of a restored copy answers like a state that it may have had in that period.
+
+        Return the number of objects that could be judged, and the problems. The calls change the copy."""
+        judged, problems = set(), []
+        for one in self._objects:
+            models = list(one.states_between(since, until))
+            samples = [self._sample(one.kind, one.name) for _ in range(_COPY_CALLS)]
+            for operation in (*samples, *(call.operation for call in one.sent)):  # its own calls reach all its keys
+                if None in (answers := [model.answer(operation) for model in models]):
+                    break
+                judged.add(one.name)
+                answer = await client.submit(operation, max(PATIENCE_SECONDS), only_reads=False)
+                if answer not in answers:
+                    problems.append(_mismatch(models[0], operation, answer, set(answers)))
+                    break
+                models = [model for model, own in zip(models, answers, strict=True) if own == answer]
+        return len(judged), problems
 
     async def touch(self) -> None:
         """Make one more call after the run, to advance the replicas towards a checkpoint."""
@@ -158,6 +200,7 @@ class ClassCallers(BaseWorkload):
             earlier, first = expected.keyed
             self._compare(expected, earlier, await self._ask(caller, caller, earlier) or first, {first})
         expected.doubtful = operation
+        expected.sent.append(_Sent(operation, invoked))
         has_keys = self._clients[caller][0].configuration.state_format >= features.IDEMPOTENCY_KEYS
         sent = operation
         if has_keys and self._random.random() < _KEYED_SHARE:
@@ -168,6 +211,7 @@ class ClassCallers(BaseWorkload):
             expected.keyed = sent, answer
         if answer is not None:
             expected.doubtful = None
+            expected.sent[-1] = _Sent(operation, invoked, now())
             self._callers.served[caller] = invoked
             self._compare(expected, operation, answer, {expected.answer(operation)})
 
@@ -190,11 +234,7 @@ class ClassCallers(BaseWorkload):
         if answer in possible or None in possible:
             return
         expected.is_foreseeable = False  # suppress follow-on errors
-        wanted = " or ".join(sorted(repr(one)[:_SHOWN] for one in possible))
-        self.problems.append(
-            f"{expected.name}: its call {expected.calls}, {_describe(operation)}, was answered with "
-            f"{repr(answer)[:_SHOWN]}; the class itself says {wanted}"
-        )
+        self.problems.append(_mismatch(expected, operation, answer, possible))
 
     def _sample(self, kind: str, name: str) -> bytes:
         """Generate a random call on this object, with arguments based on the method's annotations."""
@@ -214,6 +254,14 @@ def _classes(service: str) -> ObjectsService:
             f"--service {service}: chaos works on {able}, on objects, and on a module with replicated classes"
         )
     return found
+
+
+def _mismatch(expected: ObjectModel, operation: bytes, answer: bytes, possible: set[bytes | None]) -> str:
+    wanted = " or ".join(sorted(repr(one)[:_SHOWN] for one in possible))
+    return (
+        f"{expected.name}: its call {expected.calls}, {_describe(operation)}, was answered with "
+        f"{repr(answer)[:_SHOWN]}; the class itself says {wanted}"
+    )
 
 
 def _describe(operation: bytes) -> str:

@@ -1,7 +1,8 @@
 """Collects incremental backups among the faults, and checks a restore to a random position.
 
 An ordered no-op tells a sequence number. The state there is what reads would have seen while the no-op was in flight,
-so the restored values join the callers' history as such reads, and the usual judge checks them.
+so the restored values join the callers' history as such reads, and the usual judge checks them. Replicated objects
+are compared with their models of that time.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from quorate.client.aio import AsyncClient, connect
 from quorate.errors import QuorateError
 from quorate.folders.folder import CLIENT_FOLDER, load_configuration
 from quorate.lab.attack.callers import now
+from quorate.lab.chaos.class_callers import ClassCallers
 from quorate.lab.chaos.course import Work
 from quorate.lab.chaos.history import OperationRecord
 from quorate.lab.chaos.judge import wrong_in
@@ -27,6 +29,7 @@ from quorate.lab.chaos.processes import LocalMachines
 from quorate.lab.chaos.workload import PATIENCE_SECONDS, BaseWorkload, Caller, DialectCaller
 from quorate.lab.sim.register import DONE
 from quorate.services.registry import describe
+from quorate.wording import counted
 
 _PROBE_SECONDS: Final = 0.3
 _BACKUP_INTERVAL: Final = 6_000_000
@@ -34,7 +37,7 @@ _BACKUP_INTERVAL: Final = 6_000_000
 _TIMEOUT_SECONDS: Final = 15
 _FINAL_ATTEMPTS: Final = 10
 _REGISTER: Final = "register-of-increments"
-"""A key that the probes write, as the callers of replicated classes use no registers."""
+"""A key that the probes write, so that there is a check even if no object is predictable."""
 
 
 class _Probe(NamedTuple):
@@ -127,23 +130,29 @@ class Increments(BaseWorkload):
         else:
             self.problems.append("no increment could be collected, even after the last fault")
             return
-        probe, records = Random(self._seed).choice(probes), (*self._judged.records, *self._writes)
-        registers = [one for one in records if one.key.startswith(("register-", "log-"))]
+        probe = Random(self._seed).choice(probes)
+        past, folder = self._cluster.with_name("past"), self._folder(probe.incarnation)
         try:
-            reads = await self._read_at(probe, {one.key for one in registers})
-            self._tell(f"restored batch {probe.number} from the increments, and read {len(reads)} keys there")
-            found = wrong_in([*registers, *reads], {})
+            await self._machines.run("restore", folder, past, "--keys", folder, "--before", str(probe.number + 1))
+            await self._machines.start_copy(past / "replica-0")
+            async with connect(past, wait_seconds=max(PATIENCE_SECONDS)) as client:
+                found = await self._judge(client, probe)
         except QuorateError as error:
             found = [str(error)]
         self.problems += (f"with the restore of batch {probe.number}: {one}" for one in found)
 
-    async def _read_at(self, probe: _Probe, keys: set[str]) -> list[OperationRecord]:
-        past, folder = self._cluster.with_name("past"), self._folder(probe.incarnation)
-        await self._machines.run("restore", folder, past, "--keys", folder, "--before", str(probe.number + 1))
-        await self._machines.start_copy(past / "replica-0")
-        async with connect(past, wait_seconds=max(PATIENCE_SECONDS)) as client:
-            values = {key: (await _caller(client).execute(f"read {key}")).result for key in keys}
-        return [OperationRecord("the restore", f"read {key}", *probe[2:], value) for key, value in values.items()]
+    async def _judge(self, copy: AsyncClient, probe: _Probe) -> list[str]:
+        records = [one for one in (*self._judged.records, *self._writes) if one.key.startswith(("register-", "log-"))]
+        reads = {f"read {one.key}" for one in records}
+        for read in reads:
+            answer = await _caller(copy).execute(read)
+            records.append(OperationRecord("the restore", read, probe.invoked, probe.returned, answer.result))
+        found, judged = wrong_in(records, {}), counted(len(reads), "key")
+        if isinstance(self._judged, ClassCallers):
+            count, wrong = await self._judged.check_copy(copy, probe.invoked, probe.returned)
+            found, judged = found + wrong, f"{judged} and {counted(count, 'object')}"
+        self._tell(f"restored batch {probe.number} from the increments, and judged {judged} there")
+        return found
 
 
 def _caller(client: AsyncClient) -> Caller:
