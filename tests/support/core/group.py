@@ -96,10 +96,12 @@ class Group:
         rules: Callable[..., Replica] | None = None,
         service: Callable[[], CounterService] | None = None,
         state_format: int | None = None,
+        service_name: str = "counter",
     ) -> None:
         settings = settings or Settings()
         delay = settings.commit_delay_ms if holds_commits else 0
         self.configuration = configuration_of(replica_count, replace(settings, commit_delay_ms=delay))
+        self.configuration = replace(self.configuration, service=service_name)
         if state_format is not None:
             self.configuration = replace(self.configuration, state_format=state_format)
         self.entropy = drawn() if has_entropy else None

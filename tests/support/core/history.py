@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import AsyncMock, patch
 
 from click.testing import CliRunner, Result
 
@@ -16,17 +16,19 @@ from quorate.admin import backups
 from quorate.cli.main import cli
 from quorate.config import Settings
 from quorate.folders.folder import render_configuration
+from quorate.services.loading import load_service
 from quorate.storage.history import HistoryLog
 from support.core.backup_client import FakeClient
 from support.core.group import Group, key_pair
 
 
 class Shop:
-    """Four replicas of a counter. Only the connection to them is replaced."""
+    """Four replicas of a service. Only the connection to them is replaced."""
 
-    def __init__(self, path: Path, limit: int = 1 << 20) -> None:
+    def __init__(self, path: Path, limit: int = 1 << 20, service: str = "counter") -> None:
         self.folder, self.keys = path / "backups", path / "cluster.toml"
-        self.group = Group(4, Settings(checkpoint_interval=4, durability="sync", history_bytes=limit))
+        settings = Settings(checkpoint_interval=4, durability="sync", history_bytes=limit)
+        self.group = Group(4, settings, service=partial(load_service, service), service_name=service)
         self.keys.write_text(render_configuration(self.group.configuration))
         self.logs = [HistoryLog(path / f"history-{replica}") for replica in range(4)]
         for replica, log in enumerate(self.logs):
@@ -46,6 +48,7 @@ class Shop:
         with patch.multiple(
             backups,
             connect=lambda folder: nullcontext(self.client),
+            class_version_of=AsyncMock(return_value=getattr(self.group.services[0], "version_in_force", None)),
             load_requester=lambda *_: (key_pair(200), self.group.configuration),
         ):
             words = ("backup", self.keys.parent, self.folder, *(options or ["--incremental"]), "--json")

@@ -28,7 +28,7 @@ def unindexed(stored: StoredClass, rows: Rows, key: bytes) -> list[SortedMap[Any
 
 
 def index_small_maps(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
-    """A migration step that leaves the object's *row* as it is."""
+    """Complete the index of each of an object's small sorted maps. As a migration step, it returns *row*, unchanged."""
     for container in unindexed(stored, rows, key):
         if container._is_small():
             container._extend_index(len(container))
