@@ -29,7 +29,6 @@ from quorate.lab.chaos.processes import LocalMachines
 from quorate.lab.chaos.workload import PATIENCE_SECONDS, BaseWorkload, Caller, DialectCaller
 from quorate.lab.sim.register import DONE
 from quorate.services.registry import describe
-from quorate.wording import counted
 
 _PROBE_SECONDS: Final = 0.3
 _BACKUP_INTERVAL: Final = 6_000_000
@@ -147,10 +146,10 @@ class Increments(BaseWorkload):
         for read in reads:
             answer = await _caller(copy).execute(read)
             records.append(OperationRecord("the restore", read, probe.invoked, probe.returned, answer.result))
-        found, judged = wrong_in(records, {}), counted(len(reads), "key")
+        found, judged = wrong_in(records, {}), f"{len(reads)} keys"
         if isinstance(self._judged, ClassCallers):
             count, wrong = await self._judged.check_copy(copy, probe.invoked, probe.returned)
-            found, judged = found + wrong, f"{judged} and {counted(count, 'object')}"
+            found, judged = found + wrong, f"{count} objects"
         self._tell(f"restored batch {probe.number} from the increments, and judged {judged} there")
         return found
 
