@@ -141,13 +141,18 @@ def member_folder_of(path: FilePath) -> FilePath:
     return client_folder_of(path) if path.is_dir() else path.parent
 
 
+def anchor_at(keys: FilePath) -> Anchor:
+    """Build the trust anchor from a folder or a `cluster.toml`. Raises ConfigurationError."""
+    return Anchor(configuration_at(keys), f"the public keys in {keys}", member_folder_of(keys))
+
+
 def anchor_of(reader: BackupReader, keys: FilePath | None, wanted_fingerprint: str | None) -> Anchor:
     """Build the trust anchor from the operator's keys or fingerprint. Raises ConfigurationError and BackupRefused."""
     own = fingerprint(reader.configuration)
     if keys is not None:
-        configuration = configuration_at(keys)
-        compare(reader, configuration, keys)
-        return Anchor(configuration, f"the public keys in {keys}", member_folder_of(keys))
+        anchor = anchor_at(keys)
+        compare(reader, anchor.configuration, keys)
+        return anchor
     if wanted_fingerprint is None:
         raise ConfigurationError(
             f"{reader.name}: nothing proves whose backup it is: give the cluster's own --keys DIR, or, where they are "

@@ -46,9 +46,8 @@ from quorate.cli.common.directory import (
     DEFAULT_HELP,
     ClusterCommand,
     DirectoryArgument,
-    default_directory,
     directory_argument,
-    holds_cluster,
+    keys_or_default,
 )
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.other_results import differences_as_json, exit_if_different
@@ -248,8 +247,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     Exit codes: 0 it is valid; 1 it is damaged, or not vouched for by these keys; 2 FILE is not a backup, or an option
     is wrong.
     """
-    if keys is None and wanted is None and holds_cluster(default_directory()):
-        keys = Path(default_directory())
+    keys = keys_or_default(keys, wanted)
     if file.is_dir():
         verify_folder(file, keys, wanted, as_json)
         return

@@ -30,7 +30,7 @@ from quorate.cli.common.archives import (
     spans_of,
     usable,
 )
-from quorate.cli.common.directory import DEFAULT_HELP, default_directory, holds_cluster
+from quorate.cli.common.directory import DEFAULT_HELP, keys_or_default
 from quorate.cli.common.output import iso_time
 from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
@@ -50,6 +50,10 @@ class _Query(NamedTuple):
     client: str | None
     grep: re.Pattern[str]
     as_json: bool
+
+    @property
+    def period(self) -> range:
+        return range(self.since.time if self.since else 0, self.until.time if self.until else sys.maxsize)
 
 
 @dataclass
@@ -114,8 +118,7 @@ def history(folder: Path, keys: Path | None, fingerprint: str | None, debug: Mom
 
     Exit codes: 0 done; 1 a file is damaged, or its replay differs; 2 FOLDER or an option is wrong; 8 there is a gap.
     """
-    if keys is None and fingerprint is None and holds_cluster(default_directory()):
-        keys = Path(default_directory())
+    keys = keys_or_default(keys, fingerprint)
     out, query, seen = sys.stdout, _Query(**options), _Seen()
     with signals_as_ctrl_c(), replaying(folder.absolute(), keys, fingerprint, has_bar=debug is None) as archive:
         service = archive.anchor.configuration.service
@@ -159,42 +162,42 @@ def _list(archive: Archive, query: _Query, seen: _Seen, out: TextIO) -> bool:
         if not (found := spans_of(archive, start)):
             raise ConfigurationError(f"--after: that position is not in {archive.folder}. {usable(archive)}")
         spans = [start.shorten(found[0]), *spans[spans.index(found[0]) + 1 :]]
-    since, until, has_gap = query.since or Moment(), query.until.time if query.until else sys.maxsize, False
+    since, until, has_gap = query.since or Moment(), query.period.stop, False
     for at, span in enumerate(spans):
         if (spans[at - 1][-1].time < until if at else query.since and not after) and since.time <= span[0].time:
             Terminal().warn(f"the history just before batch {span[0].end.number} ({iso_time(span[0].time)}) is missing")
             has_gap = has_gap or at > 0
         if since.time <= span[-1].time and span[0].time < until and len(wanted := since.shorten(span)) > 1:
-            _list_span(archive, wanted, query._replace(after=None if at else after), until, seen, out)
+            _list_span(archive, wanted, query._replace(after=None if at else after), seen, out)
             gc.collect()  # two states need not fit in memory
     if ends_before(archive, query.until or since):
         Terminal().warn(f"the history ends at {iso_time(spans[-1][-1].time)}; {COLLECT}")
     return has_gap
 
 
-def _list_span(archive: Archive, span: Span, query: _Query, until: int, seen: _Seen, out: TextIO) -> None:
+def _list_span(archive: Archive, span: Span, query: _Query, seen: _Seen, out: TextIO) -> None:
     with _playback(archive, span) as playback:
         for part in playback.increments:
             with TemporaryFile("w+", encoding="utf-8") as unproven:
-                unproven.writelines(_lines(archive, playback, part, query, until, seen))
+                unproven.writelines(_lines(archive, playback, part, query, seen))
                 unproven.seek(0)
                 # On a terminal, the progress bar moves down for what is written to standard error.
                 target = sys.stderr if out.isatty() and sys.stderr.isatty() else out
                 for line in unproven:
                     target.write(line)
                 target.flush()
-            if part.time >= until:
+            if part.time >= query.period.stop:
                 return
 
 
-def _lines(archive: Archive, playback: Playback, part: Part, query: _Query, until: int, seen: _Seen) -> Iterator[str]:
+def _lines(archive: Archive, playback: Playback, part: Part, query: _Query, seen: _Seen) -> Iterator[str]:
     executor, service = playback.executor, archive.anchor.configuration.service
-    since, after = query.since or Moment(), query.after or Moment()
+    after = query.after or Moment()
     cursor = after.number or 0, sys.maxsize if after.place is None else after.place
     prefix = f"{part.end.incarnation[:8]}:" if query.as_json or len(archive.chains) > 1 else ""
     for number, batch, skips in playback.batches(part):
         executions = executor.step(batch, skips)
-        if number >= cursor[0] and since.time <= executor.time < until:
+        if number >= cursor[0] and executor.time in query.period:
             grants = (executor.grant_of(request.client) for request in batch.requests)
             seen.clients.update(grant.name for grant in grants if grant is not None)
             for entry in entries_of(executions, executor, service, query.client):

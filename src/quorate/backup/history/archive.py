@@ -12,11 +12,10 @@ from quorate.backup.history.increment import IncrementReader
 from quorate.backup.rotation import FULL, files_in
 from quorate.backup.verification import (
     Anchor,
+    anchor_at,
     anchor_of,
     check_signatures,
     compare,
-    configuration_at,
-    member_folder_of,
     open_as,
     open_backup,
 )
@@ -120,7 +119,7 @@ class Archive:
 def anchor_for(folder: Path, keys: Path | None, fingerprint: str | None) -> Anchor:
     """Build the trust anchor for a folder. The fingerprint may be that of any of its full backups."""
     if keys is not None:
-        return Anchor(configuration_at(keys), f"the public keys in {keys}", member_folder_of(keys))
+        return anchor_at(keys)
     for path in _files(folder):
         with suppress(BackupRefused, ConfigurationError), open_backup(path) as reader:
             return anchor_of(reader, None, fingerprint)

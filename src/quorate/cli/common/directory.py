@@ -47,6 +47,13 @@ def holds_cluster(word: str) -> bool:
     return bool(word) and any(glob(pattern, root_dir=word) for pattern in (CLUSTER_FILE, f"*/{CLUSTER_FILE}"))
 
 
+def keys_or_default(keys: Path | None, fingerprint: str | None) -> Path | None:
+    """Return --keys. Without that and --fingerprint, return the default cluster's folder if there is one."""
+    if keys is None and fingerprint is None and holds_cluster(default_directory()):
+        return Path(default_directory())
+    return keys
+
+
 class FolderCommand(click.Command):
     """A command that may write to a member's folder. When run as root, it gives new files to the folder's owner."""
 

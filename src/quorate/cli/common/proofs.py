@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 import click
 
-from quorate.cli.common.directory import DEFAULT_HELP, default_directory, holds_cluster
+from quorate.cli.common.directory import DEFAULT_HELP, keys_or_default
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, NoReceipt
 from quorate.proofs.trust import Anchor, anchor_of
@@ -32,8 +32,7 @@ def trust_options(command: _Command) -> _Command:
 
 def chosen_anchor(keys: Path | None, fingerprint: str | None) -> tuple[Anchor, str]:
     """Return the trust anchor selected by `trust_options`, and its description."""
-    if keys is None and fingerprint is None and holds_cluster(default_directory()):
-        keys = Path(default_directory())
+    keys = keys_or_default(keys, fingerprint)
     if (keys is None) == (fingerprint is None):
         raise ConfigurationError("say whose signatures you trust: give either --keys DIR or --fingerprint HEX")
     return anchor_of(keys, fingerprint), f"the fingerprint {fingerprint}" if keys is None else f"the keys in {keys}"
