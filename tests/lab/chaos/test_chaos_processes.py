@@ -124,6 +124,7 @@ def test_classes_are_restored_after_changes_of_members_settings_and_code(tmp_pat
                 Step(2, 2, Fault.KILL_ALL, (0, 2, 3, 4), 0.1, 0),
                 Change(3, 0, ChangeKind.SETTINGS, settings={"checkpoint_interval": 16}),
                 Change(4, 0, ChangeKind.UPGRADE, version=1),
+                Change(5, 0, ChangeKind.ENDLESS_CALL),
             ]
 
         def restores(self):
@@ -132,7 +133,8 @@ def test_classes_are_restored_after_changes_of_members_settings_and_code(tmp_pat
     terms = Scripted(PATIENCE, 1, 4, "warehouse", 0, False, "no links are cut here", entries=1000)
     verdict = asyncio.run(_run_in(tmp_path, terms))
 
-    assert (verdict.problems, verdict.faults) == ((), {"kill-all": 4, "replace": 1, "settings": 1, "upgrade": 1})
+    assert verdict.problems == ()
+    assert verdict.faults == {"endless-call": 1, "kill-all": 4, "replace": 1, "settings": 1, "upgrade": 1}
     assert verdict.restores == 1
     assert load_configuration(tmp_path / "cluster" / "replica-4").settings.checkpoint_interval == 16
 
@@ -146,7 +148,7 @@ def test_a_plan_is_printed_and_the_same_again() -> None:
     assert first.stdout == second.stdout
     assert first.stdout.startswith("seed 7, 7 replicas")
     assert "kill-all for" in first.stdout
-    assert all(f"{kind}: " in first.stdout for kind in set(ChangeKind) - {ChangeKind.UPGRADE})
+    assert all(f"{kind}: " in first.stdout for kind in set(ChangeKind) - {ChangeKind.UPGRADE, ChangeKind.ENDLESS_CALL})
     assert "restore from the folders" in first.stdout
 
 

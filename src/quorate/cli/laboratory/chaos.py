@@ -29,6 +29,7 @@ from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
 from quorate.lab.chaos.course import ChaosRun, CombinedWorkload, Work
+from quorate.lab.chaos.endless_calls import CALL_CPU_MS
 from quorate.lab.chaos.increments import Increments
 from quorate.lab.chaos.large_state import ENTRY_BYTES, ENTRY_BYTES_MAX, DictCaller, LargeState
 from quorate.lab.chaos.members import CLIENTS, GATEWAYS, SETTINGS, make_members
@@ -84,6 +85,11 @@ class Terms(NamedTuple):
         """The cluster's quorum sizes."""
         return quorums_of(self.replicas)
 
+    @property
+    def has_endless_calls(self) -> bool:
+        """Whether the run has calls that never end. They need a copy of the module, and a low `call_cpu_ms`."""
+        return self.has_changes and not self.has_default_settings and upgradable_module(self.service) is not None
+
     def plan(self) -> list[Step | Change]:
         """Generate the schedule of faults and reconfigurations.
 
@@ -92,6 +98,7 @@ class Terms(NamedTuple):
         kinds = [] if self.links else [ChangeKind.REPLACE, ChangeKind.RESIZE]
         kinds += [] if self.has_default_settings else [ChangeKind.SETTINGS]
         kinds += [ChangeKind.UPGRADE] if upgradable_module(self.service) else []
+        kinds += [ChangeKind.ENDLESS_CALL] if self.has_endless_calls else []
         return draw_plan(self.seed, self.quorums, self.seconds, kinds if self.has_changes else ())
 
     def restores(self) -> list[Restore]:
@@ -184,7 +191,8 @@ def chaos(
 
     With the replicated classes of a module, callers make up calls from the types of the methods, and every answer has
     to be that of the class itself. A module in the current folder is also upgraded, in a copy. Each new version adds a
-    field to the classes that contain the comment line `# chaos: add fields`.
+    field to the classes that contain the comment line `# chaos: add fields`. The copy also gets a method that
+    never ends, whose calls must be dropped and change nothing (not with --default-settings).
 
     Links are cut between network namespaces; without the permission to create them, this fault is skipped, with a
     notice. When something is broken, the folder with the logs, the history and the replicas' files stays.
@@ -259,6 +267,8 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
     async with _cluster(folder, terms, gateways) as machines:
         clients = machines.clients
         work = callers = _callers(terms, clients, gateways)
+        if terms.has_endless_calls:
+            work = CombinedWorkload([work, machines.endless_calls])
         if terms.entries:
             work = CombinedWorkload([work, await _fill(terms, clients[-1], progress)])
         if terms.has_changes and not terms.has_default_settings:
@@ -307,6 +317,8 @@ async def _cluster(folder: Path, terms: Terms, gateways: Sequence[tuple[str, int
     else:
         addresses = [(LOOPBACK, port) for port in free_ports(terms.replicas)]
     settings = new_settings() if terms.has_default_settings else SETTINGS
+    if terms.has_endless_calls:
+        settings = msgspec.structs.replace(settings, call_cpu_ms=CALL_CPU_MS)
     cluster = make_members(folder / "cluster", addresses, terms.service, settings)
     logs = folder / "logs"
     logs.mkdir()

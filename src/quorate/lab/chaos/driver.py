@@ -128,7 +128,7 @@ class Driver:
             self.stuck.append(f"step {change.number} ({change}) has not ended within {RECOVER_SECONDS:.0f} s")
         else:
             self.done[change.fault] += 1
-            self._tell(change.number, f"the change is made after {(now() - begin) / 1_000_000:.1f} s")
+            self._tell(change.number, f"{change.fault} is done after {(now() - begin) / 1_000_000:.1f} s")
             self._members ^= {*change.leaving, *change.joining}
             self._ledger.finish(change)
         self._changed.set()

@@ -41,12 +41,13 @@ class Fault(StrEnum):
 
 
 class ChangeKind(StrEnum):
-    """The kinds of administrative change."""
+    """The kinds of step that involve the whole cluster, of which one runs at a time."""
 
     REPLACE = "replace"
     RESIZE = "resize"
     SETTINGS = "settings"
     UPGRADE = "upgrade"
+    ENDLESS_CALL = "endless-call"
 
 
 WORDS: Final = {
@@ -67,6 +68,7 @@ WORDS: Final = {
     ChangeKind.RESIZE: "the group grows, or shrinks to its first size",
     ChangeKind.SETTINGS: "a setting changes at all replicas",
     ChangeKind.UPGRADE: "the classes change to a new version",
+    ChangeKind.ENDLESS_CALL: "a call never ends, and the replicas drop it",
 }
 PARTITIONS: Final = frozenset({Fault.CUT, Fault.DEAF, Fault.UNHEARD})
 """The faults that need network namespaces. Their names are the shapes of `lab.attack.paths`."""
@@ -130,7 +132,7 @@ class Step(Struct, frozen=True):
 
 
 class Change(Struct, frozen=True):
-    """A reconfiguration or an upgrade. The faults that follow it in the plan begin while it is in progress."""
+    """A reconfiguration or an upgrade, during which the next faults begin; or an endless call, for which they wait."""
 
     number: int
     pause: float
@@ -149,7 +151,8 @@ class Change(Struct, frozen=True):
     def __str__(self) -> str:
         parts = [*(f"{one} leaves" for one in self.leaving), *(f"{one} joins" for one in self.joining)]
         parts += [f"version {self.version}"] if self.version else []
-        return f"{self.fault}: " + ", ".join([*parts, *(f"{name}={value}" for name, value in self.settings.items())])
+        parts += [f"{name}={value}" for name, value in self.settings.items()]
+        return f"{self.fault}: {', '.join(parts)}" if parts else str(self.fault)
 
 
 class Restore(Struct, frozen=True):
@@ -230,6 +233,8 @@ class _Group:
     def change(self, number: int, kind: ChangeKind) -> Change:
         random, surplus = self._random, len(self.members) - self._first_count
         pause = round(random.uniform(*_PAUSE_SECONDS), 1)
+        if kind is ChangeKind.ENDLESS_CALL:
+            return Change(number, pause, kind)
         if kind is ChangeKind.UPGRADE:
             return Change(number, pause, kind, version=next(self._versions))
         if kind is ChangeKind.SETTINGS:

@@ -34,8 +34,9 @@ from quorate.folders.member_folders import NO_KEY, create_member
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.paths import Path as LinkPath
 from quorate.lab.chaos.clients import ReconnectingClient
+from quorate.lab.chaos.endless_calls import EndlessCalls
 from quorate.lab.chaos.members import CLIENTS, GATEWAYS
-from quorate.lab.chaos.plan import Change, name_of
+from quorate.lab.chaos.plan import Change, ChangeKind, name_of
 from quorate.lab.chaos.upgrades import WorkingCopy
 from quorate.lab.relay import Relay
 from quorate.local.addresses import LOOPBACK, free_ports
@@ -85,6 +86,7 @@ class LocalMachines:
         self._cwd = None if classes is None else classes.folder
         self._random = Random(f"log levels {seed}")
         self._clients = [ReconnectingClient(cluster.path / name) for name in CLIENTS]
+        self.endless_calls: Final = EndlessCalls(cluster.path / GATEWAYS[0])  # classes run without gateways
         self._children = Children()
         self._replicas: dict[int, Child] = {}
         self._gateways: dict[int, Child] = {}
@@ -149,7 +151,9 @@ class LocalMachines:
         """Reconfigure the cluster, and wait for removed replicas to exit. Raises QuorateError."""
         options, leavers = Options(self._cluster.client()), {one: self._replicas[one] for one in change.leaving}
         self._made_to_end.update(leavers.values())
-        if change.version:
+        if change.fault is ChangeKind.ENDLESS_CALL:
+            await self.endless_calls.call()
+        elif change.version:
             await self._upgrade(change.version)
         elif change.settings:
             await change_settings(options, change.settings)

@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 from typing import Final
 
+from quorate.lab.chaos import endless_calls
 from quorate.objects.code.sources import files_of, path_below_root, root_of
 from quorate.service_import import search_current_folder
 from quorate.services.loading import source_of
@@ -32,11 +33,12 @@ class WorkingCopy:
     def __init__(self, module: Path, folder: Path) -> None:
         self.folder: Final = folder
         self._module = folder / path_below_root(module)
-        self._source = module.read_bytes()
+        self._source = module.read_bytes() + endless_calls.SOURCE
         files = files_of(module)
         for name, source in files.items():
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
             (folder / name).write_bytes(source)
+        self._module.write_bytes(self._source)
         for parent in {parent for name in files for parent in Path(name).parents}:
             for entry in (root_of(module) / parent).iterdir():
                 link = folder / parent / entry.name

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from quorate.core.quorum import Quorums, quorums_of
-from quorate.lab.chaos.plan import Change, Fault, Step
+from quorate.lab.chaos.plan import Change, ChangeKind, Fault, Step
 
 
 class FaultBudget:
     """Keeps the number of faulty or recovering replicas at or below f.
 
     Killing all at once is always allowed, since it loses no data. During a membership change, the lower f of the two
-    groups applies.
+    groups applies. An endless call overlaps with nothing, since a drop needs all replicas (STUCK-3).
     """
 
     def __init__(self, quorums: Quorums) -> None:
@@ -27,6 +27,8 @@ class FaultBudget:
     def may_begin(self, step: Step | Change) -> bool:
         """Whether a step's fault or reconfiguration may start now."""
         afflicted, change = self.afflicted, self._change
+        if ChangeKind.ENDLESS_CALL in (step.fault, change and change.fault):
+            return change is None and not afflicted
         if isinstance(step, Change):
             return change is None and afflicted.isdisjoint(step.leaving) and len(afflicted) <= self._faults(step)
         if step.fault is Fault.KILL_ALL:
