@@ -905,7 +905,7 @@ class TestAccess:
     def test_what_a_client_that_may_only_read_gets(self, bench: Bench) -> None:
         bench.open(b"a", b"b")
 
-        assert bench.certificate(Outcome.READ_ONLY, b"1", None) == [Completed((b"1", None), True)]
+        assert bench.certificate(Outcome.READ_ONLY, b"1", None) == [Completed((b"1", None), Outcome.READ_ONLY)]
 
 
 def test_dig_3_results_of_an_earlier_configuration_are_kept_and_its_votes_are_not():

@@ -38,7 +38,7 @@ from quorate.errors import (
     RequestFailed,
     RequestRefused,
 )
-from quorate.messages.protocol import Reply
+from quorate.messages.protocol import Outcome, Reply
 from quorate.net.alarm import Alarm, microseconds_now
 
 if TYPE_CHECKING:
@@ -69,11 +69,11 @@ Launch = Callable[[tuple[int, int, int], int, bool, Sequence[Waiting]], bool]
 
 def error_of(completed: Completed, is_last: bool = True) -> RequestFailed:
     """Return the error for an operation without a result."""
-    if completed.is_aborted and is_last:
+    if completed.outcome == Outcome.ABORTED and is_last:
         return CallAborted(_ABORTED)
-    if completed.is_restricted:
+    if completed.outcome == Outcome.READ_ONLY:
         return PermissionDenied(_ONLY_READS)
-    return DiskFull(_DISK_FULL) if completed.is_disk_full else OperationFailed(_OPERATION_FAILED)
+    return DiskFull(_DISK_FULL) if completed.outcome == Outcome.DISK_FULL else OperationFailed(_OPERATION_FAILED)
 
 
 class _Lane:
@@ -424,7 +424,7 @@ class Coalescer:
         for waiting, result in zip(carried, completed.results, strict=False):
             if waiting.future.done():
                 continue  # timed out, or abandoned by its caller
-            if result is None or completed.is_disk_full:
+            if result is None or completed.outcome == Outcome.DISK_FULL:
                 waiting.future.set_exception(error_of(completed, waiting is carried[len(completed.results) - 1]))
             else:
                 waiting.future.set_result(result)

@@ -67,9 +67,8 @@ class Completed(NamedTuple):
     """
 
     results: Results
-    is_restricted: bool = False
-    is_disk_full: bool = False
-    is_aborted: bool = False  # the operation of the last result was dropped
+    outcome: int = Outcome.EXECUTED
+    """READ_ONLY and DISK_FULL say why results are None. ABORTED says that the last result's operation was dropped."""
 
 
 class Failed(NamedTuple):
@@ -519,8 +518,7 @@ class Session:
             return
         self._last_used = now
         self._operations = None
-        flags = [ballot.outcome == one for one in (Outcome.READ_ONLY, Outcome.DISK_FULL, Outcome.ABORTED)]
-        self._effects.append(Completed(ballot.results, *flags))
+        self._effects.append(Completed(ballot.results, ballot.outcome))
 
     def _on_administered(self, ballot: Ballot, now: int) -> None:
         self._operations = None

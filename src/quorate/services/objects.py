@@ -96,7 +96,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self._served: tuple[bytes, Served] | None = None
         """Cache of the encoded catalogue and the classes served under it."""
         self._read_methods: Container[tuple[str, str]] = ()
-        """The active classes' `Served.read_methods`, which saves resolving each read twice."""
+        """The active classes' `Served.read_methods`, the fast path of `only_reads_in`."""
         self.stored_checksums = array("I", [0])
         """Running checksum of all writes. A replay must reproduce it (DISK-7)."""
         self.reply_bytes_max = Settings().reply_bytes_max
@@ -456,6 +456,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             self._follow()
         try:
             calls = decode_calls(operation)
+            # Most reads are one typed call. Looking it up takes a third of the time of resolving its class and method.
             is_single = state_format == self._format_in_force and len(calls) == 2 and calls[0] == WITH_TYPES
             if is_single and (calls[1].kind, calls[1].method) in self._read_methods:
                 return True

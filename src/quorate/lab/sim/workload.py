@@ -18,7 +18,7 @@ from quorate.lab.sim.nodes import Environment
 from quorate.lab.sim.plan import ClientPlan
 from quorate.lab.sim.register import ABSENT
 from quorate.lab.sim.trace import NoteKind
-from quorate.messages.protocol import Reply
+from quorate.messages.protocol import Outcome, Reply
 from quorate.messages.reads import ReadReply
 
 SHARES: Final = (("append", 0.4), ("read", 0.7), ("write", 0.85), ("swap", 1.0))
@@ -279,12 +279,14 @@ class ClientNode:
                     self._world.count("request sent again after its session expired")
                     session.begin(tuple(self.attempt.operations[at] for at in self._known.ordered), self._world.now)
                     self._settle()
-                case Completed() if outcome.is_disk_full or (self._world.plan.skipped and None in outcome.results):
+                case Completed(results, how) if how == Outcome.DISK_FULL or (
+                    self._world.plan.skipped and None in results
+                ):
                     self._world.count("request refused or skipped")
                     self._lose_attempt()
                     self._think()
-                case Completed():
-                    results = outcome.results[:-1] if outcome.is_aborted else outcome.results
+                case Completed(results, how):
+                    results = results[:-1] if how == Outcome.ABORTED else results
                     self._known.results.update(zip(self._known.ordered, results, strict=False))
                     self._drop_postponed()
                     self._complete()
