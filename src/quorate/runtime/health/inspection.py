@@ -17,7 +17,6 @@ from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.compiled_replica import CompiledReplica
 from quorate.config import ClusterConfiguration
 from quorate.contract.hooks import unwrapped
-from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
 from quorate.core.sessions import connections_max
@@ -151,9 +150,9 @@ class Inspector:
         """Build the full status report."""
         folder, replica, _, _, refusals, driver, clock, found, health = self._parts
         others = [other for other in range(folder.configuration.replica_count) if other != folder.replica_id]
-        told = self._with_clients(self._among_the_others(self.brief_report()))
+        told = self._with_classes(self._with_clients(self._among_the_others(self.brief_report())))
         wall, (turns, native_turns) = clock.wall(), driver.turn_counts or (None, None)
-        differs_at, service = replica.core.replay.differs_at, unwrapped(found.service)
+        differs_at = replica.core.replay.differs_at
         return replace(
             told,
             replay_differs_at=differs_at if differs_at > told.last_executed else 0,
@@ -181,13 +180,20 @@ class Inspector:
             recent_view_changes=health.recent_view_changes,
             certificate_expires=health.certificate_expires,
             certificate_refused=health.certificate_refused,
-            class_versions=_versions_of(service),
-            suspended_timers=service.suspended_timers()[:_NAMES_MAX] if isinstance(service, ObjectsService) else [],
-            class_version=_version_in_force(found.service, replica),
             approvals_needed=replica.core.tables.approvals.policy.needed,
             approved_version=replica.core.tables.approvals.permitted_version or None,
             conditions=health.conditions,
             codes=self._codes(),
+        )
+
+    def _with_classes(self, told: Report) -> Report:
+        if not isinstance(service := unwrapped(self._parts.found.service), ObjectsService):
+            return told
+        return replace(
+            told,
+            class_versions=_versions_of(service),
+            class_version=_version_in_force(service, self._parts.replica),
+            suspended_timers=service.suspended_timers()[:_NAMES_MAX],
         )
 
     def _with_clients(self, told: Report) -> Report:
@@ -270,10 +276,10 @@ def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
     }
 
 
-def _versions_of(service: Service) -> list[str]:
+def _versions_of(service: ObjectsService) -> list[str]:
     """Return the class versions stored on this machine. They are not test-loaded, so one that was copied here may not
     work."""
-    if not isinstance(service, ObjectsService) or service.versions is None:
+    if service.versions is None:
         return []
     try:
         return sorted({path.stem for path in service.versions.archive.paths()})
@@ -281,11 +287,10 @@ def _versions_of(service: Service) -> list[str]:
         return []
 
 
-def _version_in_force(service: Service, replica: Replica) -> str | None:
+def _version_in_force(service: ObjectsService, replica: Replica) -> str | None:
     """The version of the replicated classes that executes the next call. None if the service has no versions, or a
     tentative batch may have changed it."""
-    service = unwrapped(service)
-    if not isinstance(service, ObjectsService) or replica.core.tentative is not None:
+    if replica.core.tentative is not None:
         return None
     return service.version_in_force or service.first_version
 
