@@ -61,6 +61,8 @@ MUTANTS = [
         "vote.digest == digest",
         "True",
         "traitors",
+        "equivocate",
+        "double-vote",
     ),
     mutant(
         "COMMITs counted whatever their digest",

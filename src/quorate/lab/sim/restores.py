@@ -34,6 +34,9 @@ def check_restore(
     if (state := _stored_state(log, disk, service)) is None:
         return False
     numbers = range(log.stable + 1, judge.last_executed + 1)
+    if missing := set(numbers) - judge.history.keys():
+        judge.accuse("agreement", f"the state includes batch {min(missing)}, which no correct replica committed")
+        return True
     batches = tuple(
         Ordered(judge.batches[judge.history[number]], judge.skipped.get(number, False)) for number in numbers
     )
