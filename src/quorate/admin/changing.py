@@ -196,8 +196,8 @@ class Change:
 
 
 async def until_executing(client: AsyncClient, timeout: float) -> ClusterStatus:
-    """Poll the status while the service stops the cluster, as in the vote on a stuck call. Such replicas count as
-    failed, but replacing them would not help. Raises RequestFailed after *timeout* seconds."""
+    """Wait until no service failure blocks the cluster, and return its status. Replicas that vote on a stuck call count
+    as failed, but replacing them would not help. Raises RequestFailed after *timeout* seconds."""
     deadline = time.monotonic() + timeout
     while True:
         standing = await standing_of(client, timeout)

@@ -44,7 +44,7 @@ def _is_regular(path: Path) -> bool:
 
 
 def path_after_gap(path: Path, period: float | None) -> Path:
-    """Mark the new backup *path* as an extra one, unless the last regular one is *period* seconds old, or else a day.
+    """Return *path*, marked as an extra backup if the last regular one is under *period* seconds old (default: a day).
 
     Extra backups are counted separately, or a gap at every run would displace all old backups within minutes."""
     cluster, _, now = path.stem.split("-")

@@ -58,7 +58,7 @@ class _Query(NamedTuple):
 
 @dataclass
 class _Seen:
-    """What a listing has met so far, to explain an empty one."""
+    """The clients and matches found so far, used to explain an empty listing."""
 
     has_match: bool = False
     clients: set[str] = field(default_factory=set)

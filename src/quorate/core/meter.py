@@ -33,7 +33,7 @@ class Meter:
         self.clock: Callable[[], int] | None = None
         self.charges: list[Charge] = []
         self.stuck: StuckCall | None = None
-        """Set in each turn of a vote, and cleared by the runtime."""
+        """The call that is being voted on. The core sets it in each turn, and the runtime clears it."""
         self.throttled: Container[bytes] = ()
         """The clients that use more than their share of service time, in total or on one connection."""
         self.is_contended = True

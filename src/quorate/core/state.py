@@ -97,7 +97,7 @@ class Checkpoints:
         self.lingering: dict[int, int] = {}
         """Expiry times of the checkpoints below the low watermark that are kept for replicas that catch up (ST-2)."""
         self.linger_until = 0
-        """Checkpoints that are superseded before this time linger, because a peer requested one too late."""
+        """End of the period in which old checkpoints are kept longer. A request for a discarded one starts it."""
 
 
 class Views:

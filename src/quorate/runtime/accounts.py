@@ -38,7 +38,7 @@ REVIEW_INTERVAL: Final = 25_000
 STUCK_COST_MIN: Final = 5_000_000
 """Minimum cost of a stuck call. Besides `call_cpu_ms` it takes a rollback, a vote and a checkpoint."""
 PROBATION: Final = 10
-"""A stuck call is a repeat if it follows its key's previous one within this many times its cost."""
+"""Length of a key's probation, as a multiple of the call's cost. Another stuck call in that time is a repeat."""
 IDLE: Final = 2_000_000
 """Microseconds for which suspended connections stay unserved after another client's last message."""
 
@@ -129,7 +129,7 @@ class Accounts(Generic[Connection]):
             self._idle_at = now + IDLE
 
     def note_stuck(self, call: StuckCall, connection: Connection | None, now: int) -> None:
-        """Record that a call still blocks the replica. A repeat leaves its connection a heavy client's share."""
+        """Record that a call still blocks the replica. If it is a repeat, suspend its connection."""
         probation, cost = self._probations.setdefault(call.client, _Probation(call)), max(call.limit, STUCK_COST_MIN)
         probation.until, self._idle_at = now + PROBATION * cost, now + IDLE
         self._reported[call.client] = max(self._reported[call.client], call.limit)

@@ -132,7 +132,7 @@ class Step(Struct, frozen=True):
 
 
 class Change(Struct, frozen=True):
-    """A reconfiguration or an upgrade, during which the next faults begin; or an endless call, for which they wait."""
+    """A reconfiguration, an upgrade or an endless call. The next faults overlap it, unless it is an endless call."""
 
     number: int
     pause: float
