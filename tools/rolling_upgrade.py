@@ -35,7 +35,7 @@ from quorate.local.addresses import LOOPBACK, free_ports
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 BUILD: Final = ROOT / "build" / "rolling-upgrade"
-EARLIER: Final = "5455620"
+EARLIER: Final = "9c50706"
 REPLICAS: Final = 4
 WRITES_A_STEP: Final = 200
 """Each client writes so many times between two steps, which is more than a checkpoint interval."""

@@ -55,7 +55,7 @@ def takes(function, words):
 
 
 def test_all_releases_are_recorded():
-    assert {"517f5e8", "af37676", "49bf786", "5455620"} <= {release.stem for release in RELEASES}
+    assert {"517f5e8", "af37676", "49bf786", "5455620", "9c50706"} <= {release.stem for release in RELEASES}
 
 
 @each_release
