@@ -83,6 +83,12 @@ def cluster_folder(tmp_path: Path) -> ClusterFolder:
 
 
 @pytest.fixture
+def replicas_in_process(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Allows a replay of a user's service in this process, whose hash seed the test's replicas share."""
+    monkeypatch.setattr("quorate.backup.replay.lacks_hash_seed", lambda service: False)
+
+
+@pytest.fixture
 def new_loop() -> Callable[[], asyncio.AbstractEventLoop]:
     """Makes the event loop of `run`."""
     return uvloop.new_event_loop

@@ -1,6 +1,7 @@
 """A restore executes decided batches exactly as the replicas did."""
 
 import logging
+import sys
 from random import Random
 
 import pytest
@@ -12,6 +13,7 @@ from quorate.backup.supplement import Ordered, Tail
 from quorate.backup.tail import batches_above
 from quorate.config import Settings
 from quorate.core import tables
+from quorate.errors import ConfigurationError
 from quorate.messages.protocol import Checkpoint
 from quorate.messages.records import Forget
 from quorate.messages.tree import NodeKind
@@ -54,6 +56,12 @@ def test_a_request_ends_where_its_budget_ended_it(service):
         waiting = waiting[len(results) :]
     assert requests > 1
     assert_equal_to_replica(restored(group, service), group)
+
+
+@pytest.mark.skipif(not sys.flags.hash_randomization, reason="the tests run with the replicas' hash seed")
+def test_a_users_service_is_refused_under_another_hash_seed():
+    with pytest.raises(ConfigurationError, match="PYTHONHASHSEED=0"):
+        restored(Group(4, Settings(), service=objects, service_name="bank"), objects)
 
 
 @quorate.replicated

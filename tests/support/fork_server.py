@@ -2,6 +2,7 @@
 
 The server forks twice while the caller is a subreaper. The command thus becomes the caller's own child, and signals,
 pipes and exit codes work as usual. Forks share the server's hash seed, memory layout and /proc/PID/cmdline.
+So there are two servers: one with the replicas' hash seed, and one with a random seed for all other commands.
 """
 
 import asyncio
@@ -24,6 +25,15 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from quorate.cli.main import COMMANDS
+
+WITH_COMMON_HASH_SEED = {
+    "up",
+    "replica",
+    "lab-replica",
+    *(name for name in COMMANDS if COMMANDS[name].executes_service),
+}
+"""The commands that would restart themselves to get it. A preset seed would hide that another command lacks it."""
 PRELOADED = (
     *("cli.main", "cli.up", "cli.replica", "cli.gateway", "cli.backup", "cli.member", "cli.invoke", "cli.founding"),
     *("cli.settings", "cli.client", "cli.upgrade", "cli.status", "cli.doctor", "cli.init", "batteries"),
@@ -74,12 +84,12 @@ def adopting_orphans():
 
 
 class ForkServer:
-    """The caller's handle of a server. The server starts at the first request, and exits when its channel closes."""
+    """The caller's handle of the servers. A server starts at its first request, and exits when its channel closes."""
 
     def __init__(self, channel=None):
         self.conditions = start_conditions(os.environ)
-        self._channel = channel
-        self._process = None
+        self._channels = {} if channel is None else dict.fromkeys(("0", "random"), channel)
+        self._processes = []
         self._lock = threading.Lock()
 
     def install(self):
@@ -101,10 +111,10 @@ class ForkServer:
         subprocess.Popen._execute_child = execute_child
 
     def close(self):
-        if self._process is not None:
-            self._channel.close()
-            self._process.kill()
-            self._process.wait()
+        for channel, process in zip(self._channels.values(), self._processes, strict=True):
+            channel.close()
+            process.kill()
+            process.wait()
 
     def _fork(self, options):
         """Returns the process id, or None if the command needs a real start."""
@@ -113,9 +123,10 @@ class ForkServer:
         files = [own if file == -1 else file for own, file in enumerate(given)]
         if request is None or len(request) > REQUEST_BYTES_MAX or any(map(os.isatty, files)):
             return None
+        seed = "0" if WITH_COMMON_HASH_SEED.intersection(json.loads(request)[0][:1]) else "random"
         reply, far = socket.socketpair()
         with self._lock, reply, far, adopting_orphans():
-            socket.send_fds(self._channel or self._start(), [request], [*files, far.fileno()])
+            socket.send_fds(self._channels.get(seed) or self._start(seed), [request], [*files, far.fileno()])
             far.close()
             pid = reply.recv(32)
         return int(pid) if pid else None
@@ -140,16 +151,13 @@ class ForkServer:
         request = [words, folder, searches_folder, environment, options["start_new_session"]]
         return json.dumps(request, default=os.fsdecode).encode()
 
-    def _start(self):
-        self._channel, far = socket.socketpair(type=socket.SOCK_SEQPACKET)
+    def _start(self, seed):
+        self._channels[seed], far = socket.socketpair(type=socket.SOCK_SEQPACKET)
         with far:
-            self._process = subprocess.Popen(
-                [sys.executable, "-P", __file__, str(far.fileno())],
-                pass_fds=[far.fileno()],
-                env=self.conditions[0] | {"PYTHONHASHSEED": "0"},  # or replicas of classes would execute themselves
-                cwd="/",
-            )
-        return self._channel
+            command = [sys.executable, "-P", __file__, str(far.fileno())]
+            environment = self.conditions[0] | {"PYTHONHASHSEED": seed}
+            self._processes.append(subprocess.Popen(command, pass_fds=[far.fileno()], env=environment, cwd="/"))
+        return self._channels[seed]
 
 
 # ------------------------------------------------------------------------------------------------ the server

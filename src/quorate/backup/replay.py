@@ -32,6 +32,7 @@ from quorate.messages.access import Grant
 from quorate.messages.leaves import LazyLeaves
 from quorate.messages.members import Transition, decode_members
 from quorate.messages.tree import NodeKind, Path
+from quorate.runtime.lifetime import lacks_hash_seed
 from quorate.runtime.method_output import logging_as_in_a_replica
 from quorate.runtime.moving import keeps_service, tell_settings
 from quorate.runtime.service_exits import WithoutExits
@@ -96,7 +97,8 @@ class _Notes(Replay):
 class Executor:
     """Loads a state into a new *service*, and executes later batches on it.
 
-    *new_service* creates its replacement if a reconfiguration changes its limits. By default it is loaded by name."""
+    *new_service* creates its replacement if a reconfiguration changes its limits. By default it is loaded by name.
+    Raises ConfigurationError under another hash seed than the replicas'. Simulated replicas have this process's."""
 
     def __init__(
         self,
@@ -104,7 +106,14 @@ class Executor:
         service: Service,
         state: State,
         new_service: Callable[[Settings], Service] | None = None,
+        *,
+        is_simulated: bool = False,
     ) -> None:
+        if not is_simulated and lacks_hash_seed(configuration.service):
+            raise ConfigurationError(
+                f"{configuration.service} could give other results here than at its replicas: start Python with "
+                "PYTHONHASHSEED=0"
+            )
         self._new_service = new_service or partial(load_service, configuration.service)
         self.service = load_state(service, state)
         self._has_store = state.tree is not None

@@ -47,6 +47,9 @@ class _Command(NamedTuple):
 
     target: str
     help: str
+    executes_service: bool = False
+    """Whether it may run a user's service, and so needs the replicas' hash seed. `replica` and `up` know their service,
+    and choose the seed themselves."""
 
 
 GROUPS: Final = {
@@ -76,24 +79,36 @@ GROUPS: Final = {
         "stage": _Command("quorate.cli.stage:stage", "Stage a new version of replicated classes."),
         "upgrade": _Command("quorate.cli.upgrade:upgrade", "Switch to staged classes, or finish a rolling upgrade."),
         "recover": _Command("quorate.cli.recover:recover", "Recover a replica that was compromised or lost its disk."),
-        "repair": _Command("quorate.cli.repair:repair", "Show how replicas have diverged, and repair the cluster."),
+        "repair": _Command(
+            "quorate.cli.repair:repair",
+            "Show how replicas have diverged, and repair the cluster.",
+            executes_service=True,
+        ),
         "skip": _Command("quorate.cli.skip:skip", "Skip an operation or a batch that stops every replica."),
         "reset-time": _Command("quorate.cli.reset_time:reset_time", "Set the cluster's time back to the clocks."),
     },
     "Run it with others": {
-        "found": _Command("quorate.cli.founding:found", "Assemble a cluster from its members' public files."),
+        "found": _Command(
+            "quorate.cli.founding:found", "Assemble a cluster from its members' public files.", executes_service=True
+        ),
         "join": _Command("quorate.cli.founding:join", "Install cluster.toml in a replica or client folder."),
         "proposal": _Command("quorate.cli.proposals:proposal", "Require approvals; list, approve and withdraw."),
         "audit": _Command("quorate.cli.proposals:audit", "Show which administrators have changed what."),
         "receipt": _Command("quorate.cli.receipt:receipt", "Check the receipt of an operation, without a cluster."),
         "evidence": _Command("quorate.cli.evidence:evidence", "Gather and check evidence that a replica has lied."),
-        "endorse": _Command("quorate.cli.founding:endorse", "Endorse the successor of a lost cluster."),
+        "endorse": _Command(
+            "quorate.cli.founding:endorse", "Endorse the successor of a lost cluster.", executes_service=True
+        ),
     },
     "Back it up": {
-        "backup": _Command("quorate.cli.backup:backup", "Write a signed backup of a cluster to a file."),
+        "backup": _Command(
+            "quorate.cli.backup:backup", "Write a signed backup of a cluster to a file.", executes_service=True
+        ),
         "verify": _Command("quorate.cli.backup:verify_backup", "Check a backup, without a cluster."),
-        "restore": _Command("quorate.cli.backup:restore", "Restore a cluster from a backup."),
-        "history": _Command("quorate.cli.history:history", "List who did what, from incremental backups."),
+        "restore": _Command("quorate.cli.backup:restore", "Restore a cluster from a backup.", executes_service=True),
+        "history": _Command(
+            "quorate.cli.history:history", "List who did what, from incremental backups.", executes_service=True
+        ),
     },
     "Test the protocol": {
         "sim": _Command("quorate.cli.laboratory.sim:sim", "Run deterministic simulations with faults."),
@@ -108,7 +123,9 @@ GROUPS: Final = {
             "quorate.cli.laboratory.attack:attack", "Turn replicas of a running laboratory into traitors."
         ),
         "chaos": _Command(
-            "quorate.cli.laboratory.chaos:chaos", "Inject faults into real processes, and check linearizability."
+            "quorate.cli.laboratory.chaos:chaos",
+            "Inject faults into real processes, and check linearizability.",
+            executes_service=True,
         ),
     },
     "Learn the protocol": {
@@ -202,7 +219,7 @@ def main() -> None:
     if not system.IS_UNIX and set(sys.argv[1:2]) & (COMMANDS.keys() - {"receipt"}):
         sys.exit("Error: only `quorate receipt` runs on Windows; use WSL for the other commands")
     end_with_parent()
-    if sys.argv[1:2] in (["restore"], ["found"], ["endorse"]):  # replay must reproduce the replicas' results
+    if any(name in COMMANDS and COMMANDS[name].executes_service for name in sys.argv[1:2]):
         from quorate.runtime.lifetime import use_common_hash_seed
 
         use_common_hash_seed(None)

@@ -70,10 +70,15 @@ def environment_for(service: str | None) -> dict[str, str]:
     return {} if service in BUILT_IN else {"PYTHONHASHSEED": "0"}
 
 
+def lacks_hash_seed(service: str | None) -> bool:
+    """Whether this process has another hash seed than the replicas of *service*."""
+    return bool(environment_for(service) and sys.flags.hash_randomization)
+
+
 def use_common_hash_seed(service: str | None) -> None:
     """Re-execute this process if it lacks the service's hash seed, which Python reads only at startup."""
-    if (needed := environment_for(service)) and sys.flags.hash_randomization:
-        os.environ |= needed
+    if lacks_hash_seed(service):
+        os.environ |= environment_for(service)
         begin_anew()
 
 

@@ -42,7 +42,8 @@ def check_restore(
     )
     name, checkpoints = f"a restore from checkpoint {log.stable}", set()
     try:
-        executor = Executor(configuration_after(log.stable, log.configuration), service, state, lambda _: new_service())
+        configuration = configuration_after(log.stable, log.configuration)
+        executor = Executor(configuration, service, state, lambda _: new_service(), is_simulated=True)
         different = executor.execute(
             Tail(batches, (), 0, tuple(notes)), (), lambda _: checkpoints.add(executor.checkpoint)
         )
