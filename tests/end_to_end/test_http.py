@@ -5,11 +5,13 @@ import json
 import signal
 import socket
 import ssl
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
+from http.client import HTTPConnection
 from pathlib import Path
 
 import httpx
 import pytest
+import uvicorn
 from fastapi import FastAPI
 
 import quorate
@@ -199,3 +201,34 @@ def test_a_connection_beyond_a_limit_is_closed(web, monkeypatch, limit):
             running.should_exit = True
 
     asyncio.run(run())
+
+
+H2C = {"connection": "Upgrade, HTTP2-Settings", "upgrade": "h2c", "http2-settings": "AAMAAABk"}
+
+
+@pytest.mark.parametrize("frame", [bytes, lambda body: iter([body])], ids=["length", "chunks"])
+def test_a_client_that_offers_http_2_is_served(web, frame, request):
+    for total, padding in ((5, 0), (10, 500_000)):  # on one connection
+        body = frame(b'{"amount": 5%b}' % (b" " * padding))
+        added = web.post(f"/quorate.Counter/{request.node.name}/add", content=body, headers=JSON | H2C)
+        assert added.json() == {"result": total}
+
+
+@pytest.mark.parametrize("framing", [{"content-length": "13"}, {"transfer-encoding": "chunked"}], ids=str)
+def test_a_body_that_another_server_has_lost_is_not_taken_for_no_arguments(web, framing):
+    def add(address):
+        with closing(HTTPConnection(*address, timeout=120)) as connection:
+            connection.request("POST", "/quorate.Counter/lost/add", headers=JSON | H2C | framing)
+            return json.load(connection.getresponse())  # uvicorn does not even wait for the body
+
+    async def run():
+        async with quorate.connect("data", wait_seconds=0) as cluster, asyncio.TaskGroup() as tasks:
+            config = uvicorn.Config(Gateway(cluster), http="httptools", lifespan="off", log_config=None)
+            running, listener = uvicorn.Server(config), socket.create_server((LOOPBACK, 0))
+            tasks.create_task(running.serve([listener]))
+            response = await asyncio.to_thread(add, listener.getsockname())
+            running.should_exit = True
+        return response
+
+    assert asyncio.run(run())["type"] == "urn:quorate:bad-request"
+    assert web.get("/quorate.Counter/lost/value").json() == {"result": 0}

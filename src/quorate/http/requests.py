@@ -27,6 +27,10 @@ HEADERS: Final = {
     "quorate-receipt": ("true|false", "true or false"),
 }
 """The optional headers of a POST, each with its pattern and a description of that."""
+_LOST_BODY: Final = (
+    "a body was announced, and did not arrive. Some servers drop it if the client offers HTTP/2 with `Upgrade`: "
+    "let the client use HTTP/1.1, or run uvicorn with `--http h11`"
+)
 _parse: Final = json.JSONDecoder(parse_float=Decimal, parse_constant=int).decode  # `int` refuses NaN, which is no JSON
 
 
@@ -65,7 +69,7 @@ async def read_post(request: Request, headers: Headers, path: str) -> bytes:
             raise Problem("bad-request", f"the header {name} must be {description}")
     if request.scope["query_string"]:
         raise Problem("bad-request", "a POST takes its arguments in the body, not in the query")
-    operation = _operation(path, _arguments(await _body(request), headers))
+    operation = _operation(path, _arguments(await _body(request, headers), headers))
     if (key := headers.get("idempotency-key")) is None:
         return operation
     if (seconds := int(headers.get("quorate-keep", KEEP_SECONDS))) > KEEP_SECONDS_MAX:
@@ -73,7 +77,7 @@ async def read_post(request: Request, headers: Headers, path: str) -> bytes:
     return with_key(operation, key[1:-1] if len(key) > 2 and key[0] == key[-1] == '"' else key, seconds)
 
 
-async def _body(request: Request) -> bytearray:
+async def _body(request: Request, headers: Headers) -> bytearray:
     body = bytearray()
     try:
         async for chunk in request.stream():
@@ -82,7 +86,17 @@ async def _body(request: Request) -> bytearray:
                 raise Problem("too-large", f"a body has at most {BODY_BYTES_MAX:,} bytes: make several calls")
     except ClientDisconnect:
         raise Problem("bad-request", "the body is incomplete") from None
+    if _is_cut_short(body, headers):
+        raise Problem("bad-request", _LOST_BODY)
     return body
+
+
+def _is_cut_short(body: bytearray, headers: Headers) -> bool:
+    """Whether less arrived than was announced. The method would run with its defaults instead of the arguments."""
+    if "transfer-encoding" in headers:  # some clients send a POST without a body as zero chunks
+        return not body and ("upgrade" in headers or "content-type" in headers)
+    length = headers.get("content-length", "0")
+    return not re.fullmatch("[0-9]{1,18}", length) or len(body) < int(length)
 
 
 def _arguments(body: bytearray, headers: Headers) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Final
 
+import httptools
 import uvicorn
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
@@ -38,17 +39,43 @@ class _Connection(HttpToolsProtocol):
     def data_received(self, data: bytes) -> None:
         self._is_incomplete = True
         self._unparsed += len(data)
-        super().data_received(data)
+        self._unset_keepalive_if_required()
+        self._parse(data)
         if self._unparsed > HEAD_BYTES_MAX:
             self.transport.abort()
         elif self._is_incomplete and self._deadline is None:
             self._deadline = self.loop.call_later(REQUEST_SECONDS, self.transport.abort)
+
+    def _parse(self, data: bytes) -> None:
+        """Ignore offers of other protocols (RFC 9110, 7.8). httptools skips the body of a request that makes one, so
+        its head is parsed again without the offer."""
+        while data:
+            try:
+                self.parser.feed_data(data)
+                return
+            except httptools.HttpParserUpgrade as offer:
+                version = self.parser.get_http_version().encode()
+                lines = [b"%b %b HTTP/%b" % (self.parser.get_method(), self.url, version)]
+                lines += (b"%b: %b" % header for header in self.headers if header[0] != b"upgrade")
+                data = b"\r\n".join([*lines, b"", data[offer.args[0] :]])
+                self.parser = httptools.HttpRequestParser(self)
+            except httptools.HttpParserError:
+                self.send_400_response("Invalid HTTP request received.")
+                return
+
+    def on_headers_complete(self) -> None:
+        if not self.parser.should_upgrade():
+            super().on_headers_complete()
+        elif self.parser.get_method() == b"CONNECT":
+            raise ValueError("this is no proxy")  # the parser turns it into a 400
 
     def on_body(self, body: bytes) -> None:
         self._unparsed = 0
         super().on_body(body)
 
     def on_message_complete(self) -> None:
+        if self.parser.should_upgrade():
+            return
         self._unparsed = 0
         if not self.cycle.response_complete:  # after an early refusal, uvicorn sets no timeout of its own
             self._cancel_deadline()
