@@ -47,7 +47,7 @@ def cluster(tmp_path, monkeypatch):
     cluster = SimpleNamespace(configuration=configuration_of(7), fault=lambda answers: None, run=run, rows=[])
     cluster.begin = cluster.on_submit = begin
     cluster.access = SimpleNamespace(change_members=change_members, proposals=lambda: asyncio.sleep(0, cluster))
-    monkeypatch.setattr(changing, "connect", lambda folder, passphrase, wait_seconds: nullcontext(cluster))
+    monkeypatch.setattr(changing, "connect", lambda folder, timeout, passphrase: nullcontext(cluster))
     monkeypatch.setattr(changing, "is_encrypted", lambda file: False)
     monkeypatch.setattr(changing, "standing_of", standing_of)
     monkeypatch.setattr(watching, "standing_of", standing_of)

@@ -347,6 +347,17 @@ def test_the_laboratory_is_no_part_of_production() -> None:
             assert "lab" not in {module[0] for module in of_package(path)}, name_of(path)
 
 
+def test_commands_connect_through_one_function() -> None:
+    """`admin.connecting.connect` has no default timeout, so no command can ignore its `--timeout`."""
+    for path in FILES:
+        if part_of(path) in ("cli", "admin") and name_of(path) not in ("admin/connecting.py", "admin/backups.py"):
+            imported = (node for node in nodes_of(path) if isinstance(node, ast.ImportFrom))
+            names = {f"{node.module}.{alias.name}" for node in imported for alias in node.names}
+            names |= {ast.unparse(node) for node in nodes_of(path) if isinstance(node, ast.Attribute)}
+            ways = {name for name in names if name.endswith((".connect", ".connect_sync"))}
+            assert ways <= {"quorate.admin.connecting.connect"}, name_of(path)
+
+
 def session_files() -> list[Path]:
     """The client's session and what it uses of its own part."""
     found, unread = [], ["session"]

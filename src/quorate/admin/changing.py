@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable
 
+from quorate.admin.connecting import connect
 from quorate.admin.pending_changes import PendingChange, PendingChangeFile
 from quorate.admin.refusals import another_change, refuse_harm, refuse_old_format, refuse_outdated_clients
 from quorate.admin.standing import (
@@ -20,7 +21,7 @@ from quorate.admin.standing import (
 from quorate.admin.versions import pin_version
 from quorate.admin.watching import LOOK_SECONDS, Options, Watcher
 from quorate.auth.keyfile import is_encrypted
-from quorate.client.aio import CONNECT_SECONDS, AsyncClient, connect
+from quorate.client.aio import AsyncClient
 from quorate.client.changes import DesiredChange, all_steps, is_same_step, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed
@@ -48,8 +49,7 @@ class Change:
         """Resume this command's saved change, or carry out the one from *make_wish*. Return the new configuration."""
         key_file = client_folder_of(self._options.directory) / KEY_FILE
         passphrase = self._options.ui.passphrase(key_file) if is_encrypted(key_file) else None
-        seconds = max(self._options.timeout, CONNECT_SECONDS)  # a long call delays the handshakes too
-        async with connect(self._options.directory, passphrase=passphrase, wait_seconds=seconds) as client:
+        async with connect(self._options.directory, self._options.timeout, passphrase=passphrase) as client:
             standing = await until_executing(client, self._options.timeout)
             refuse_old_format(standing)
             refuse_outdated_clients(standing, self._options.ignore_old_clients)  # before any folder is made

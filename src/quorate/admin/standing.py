@@ -13,7 +13,8 @@ from typing import Any, Final, NamedTuple, TypeVar
 import msgspec
 from msgspec.structs import astuple
 
-from quorate.client.aio import AsyncClient, connect
+from quorate.admin.connecting import connect
+from quorate.client.aio import AsyncClient
 from quorate.client.changes import changed_settings, named_replicas, preview
 from quorate.config import ClusterConfiguration, Member, Settings
 from quorate.core.quorum import quorums_of
@@ -162,7 +163,7 @@ async def standing_of(client: AsyncClient, timeout: float) -> ClusterStatus:
 
 async def look(directory: Path, timeout: float) -> ClusterStatus:
     """Connect with the client in *directory* and poll the status. Raises RequestFailed without a quorum."""
-    async with connect(directory) as client:
+    async with connect(directory, timeout) as client:
         standing = await standing_of(client, timeout)
     standing.require_quorum()
     return standing

@@ -17,6 +17,7 @@ from typing import Any, Final, Protocol
 
 from quorate.address import Address
 from quorate.admin.call_watch import DivergenceWatch, newly_stuck
+from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.crashed_calls import CrashedCalls
 from quorate.admin.listening import Listener
 from quorate.admin.merged_output import MergedOutput
@@ -25,7 +26,7 @@ from quorate.admin.reloading import SourceWatcher, run_upgrade
 from quorate.admin.standing import ClusterStatus, standing_of
 from quorate.admin.start_plan import EXITED, LocalReplicas, StartPlan, plan_start
 from quorate.admin.versions import running_version, switch
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import AsyncClient
 from quorate.client.changes import named_former_replicas, named_replicas
 from quorate.config import Member
 from quorate.core.quorum import Quorums, primary_of, quorums_of
@@ -145,7 +146,7 @@ class Supervisor:
             self._emit("stopped", "all processes have stopped")
 
     async def _work(self) -> None:
-        async with connect(self._cluster.client(), wait_seconds=0) as client:
+        async with connect(self._cluster.client(), NO_WAIT) as client:
             source = source_of(self._service)
             watcher = None if source is None else SourceWatcher(source)
             refusal = await self._start(client)

@@ -17,6 +17,7 @@ import uvloop
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
+from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import (
     ClusterCommand,
@@ -26,7 +27,7 @@ from quorate.cli.common.native_notice import tell_if_native_is_missing
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import CONNECT_SECONDS, AsyncClient
 from quorate.client.waiting import ClientLimits
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.services.registry import describe
@@ -172,7 +173,7 @@ async def _measure(
             rate = f"{count / elapsed:,.0f} a second" if elapsed > 0 else "measuring"
             progress.update(bar, completed=elapsed, description=rate)
 
-        async with connect(directory) as client:
+        async with connect(directory, CONNECT_SECONDS) as client:
             load = Load(client, operations, only_reads)
             await load.await_first(lambda: _say_waiting(directory))
             elapsed = await load.run(clients, seconds, draw)

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from quorate.admin import added_clients, monitors
 from quorate.admin.certificates import authority_of, certifier
+from quorate.admin.connecting import connect
 from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
@@ -23,7 +24,6 @@ from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.client.administration import Administration
-from quorate.client.aio import connect
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestTimeout
 from quorate.folders.folder import (
@@ -433,7 +433,7 @@ def administer(directory: Path, timeout: float, ask: Callable[[Administration], 
     monitors.load_requester(directory, ask_passphrase)
 
     async def connected() -> _Answer:
-        async with connect(directory) as client:
+        async with connect(directory, timeout) as client:
             try:
                 async with asyncio.timeout(timeout):
                     return await ask(client.access)

@@ -15,6 +15,7 @@ import click
 from msgspec.structs import asdict
 
 import quorate
+from quorate.admin.connecting import NO_WAIT, connect
 from quorate.auth.files import write_new
 from quorate.backup.verification import anchor_of, open_backup, verify
 from quorate.cli.common.directory import (
@@ -25,7 +26,7 @@ from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.status import own_certificate
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import AsyncClient
 from quorate.config import ClusterConfiguration
 from quorate.errors import BackupRefused, ConfigurationError, RequestFailed
 from quorate.folders.folder import load_client
@@ -129,7 +130,7 @@ def _gather(directory: Path, backup: Path | None, timeout: float) -> Evidence:
 async def _ask(
     directory: Path, is_administrator: bool, timeout: float
 ) -> tuple[ClusterConfiguration, list[Answer | NoAnswer], list[Divergence], Trial, Gathered]:
-    async with connect(directory, wait_seconds=0) as client:
+    async with connect(directory, NO_WAIT) as client:
         answers = await survey(client, timeout)
         configuration = client.configuration
         diverged = await name_calls(client, compare_answers(answers), timeout)
@@ -145,7 +146,7 @@ async def _try_if_possible(directory: Path, report: Health, is_administrator: bo
         return Trial(False, [Finding("note", "not tried: that takes an administrator's folder")])
     # Use a new client: backups send no replies over a link that has only carried status queries, so the first client
     # would have to retransmit.
-    async with connect(directory, wait_seconds=0) as client:
+    async with connect(directory, NO_WAIT) as client:
         end = time.monotonic() + timeout
         while not set(report.voting) <= set(client.connected) and time.monotonic() < end:
             await asyncio.sleep(_POLL_SECONDS)

@@ -9,12 +9,12 @@ from typing import Final, NamedTuple
 
 import click
 
+from quorate.admin.connecting import NO_WAIT, connect
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import Seconds, json_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import chosen_anchor, trust_options
-from quorate.client.aio import connect
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, InvalidProof
 from quorate.folders.folder import load_client
@@ -70,7 +70,7 @@ def _find(directory: Path, timeout: float) -> _Findings:
     own_key = load_client(directory, ask_passphrase)[0].public_key.hex()
 
     async def ask() -> _Findings:
-        async with connect(directory, wait_seconds=0) as client:
+        async with connect(directory, NO_WAIT) as client:
             answers = await ask_all(client, timeout)
             configuration = client.configuration
             gathered = await suspects.gather(client, directory, answers, timeout)

@@ -15,9 +15,9 @@ from typing import Final, NamedTuple, cast
 import click
 import uvloop
 
-import quorate
 from quorate import features
 from quorate.address import Address
+from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.monitors import load_requester
 from quorate.auth.keyfile import refuse_open_file
 from quorate.cli.common.directory import (
@@ -255,10 +255,10 @@ async def _serve(listener: _Listener, directory: Path, others: dict[bytes, Path]
     if not await startup.wait_for_addresses(Address(listener.host, listener.port), metrics):
         return
     async with AsyncExitStack() as stack:
-        client = await stack.enter_async_context(quorate.connect(directory, wait_seconds=0))
+        client = await stack.enter_async_context(connect(directory, NO_WAIT))
         users = []
         for name, folder in others.items():
-            invoker = await stack.enter_async_context(quorate.connect(folder, wait_seconds=0))
+            invoker = await stack.enter_async_context(connect(folder, NO_WAIT))
             users.append(_user(name, folder, invoker))
         server = await serve_redis(
             client,

@@ -12,8 +12,8 @@ from typing import Final
 import click
 import uvloop
 
-import quorate
 from quorate.address import Address, is_loopback
+from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of, tls_options
@@ -107,7 +107,7 @@ async def _serve(
     if not await startup.wait_for_addresses(address, metrics):
         return
     allow_open_files(2 * CONNECTIONS_MAX)
-    async with quorate.connect(directory, wait_seconds=0) as client:
+    async with connect(directory, NO_WAIT) as client:
         server = Server(Gateway(client, token=token, timeout=timeout), certificate.context if certificate else None)
         with (
             _listen(address) as listener,

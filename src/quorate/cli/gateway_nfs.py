@@ -17,8 +17,8 @@ from typing import Final, NamedTuple
 import click
 import uvloop
 
-import quorate
 from quorate.address import Address
+from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import (
     ClusterCommand,
@@ -183,7 +183,7 @@ async def _serve(listener: _Listener, directory: Path, handles: Handles, volume:
     if not await startup.wait_for_addresses(Address(host, port), listener.metrics):
         return
     async with AsyncExitStack() as stack:
-        client = await stack.enter_async_context(quorate.connect(directory, wait_seconds=0))
+        client = await stack.enter_async_context(connect(directory, NO_WAIT))
         name = ExportName(lambda name: listener.announce_next(name, export))
         export: Export = Export(AsyncFiles(client), handles, name, volume, _write_bytes_max(client.configuration))
         traffic = Traffic()

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import (
     ForwardingCommand,
@@ -17,7 +18,6 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
-from quorate.client.aio import connect
 from quorate.errors import RequestFailed
 from quorate.objects.calls import Returned, decode_answer
 from quorate.services.registry import describe, has_classes
@@ -78,5 +78,5 @@ def invoke(directory: Path, operation: tuple[str, ...], timeout: float, receipt:
 
 
 async def _invoke(directory: Path, operation: bytes, timeout: float, receipt: Path | None) -> Answered:
-    async with connect(directory) as client:
+    async with connect(directory, timeout) as client:
         return await invoke_with_receipt(client, operation, timeout, receipt)

@@ -10,6 +10,7 @@ import msgspec
 
 from quorate.address import Address
 from quorate.admin.certificates import certifier
+from quorate.admin.connecting import connect
 from quorate.admin.members import change_members, check_name, move_member
 from quorate.admin.monitors import copy_monitors
 from quorate.admin.standing import describe_group, in_time, look, standing_of
@@ -26,7 +27,6 @@ from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.cli.init import address_of
-from quorate.client.aio import connect
 from quorate.client.changes import named_replicas
 from quorate.config import Member
 from quorate.folders.folder import (
@@ -193,7 +193,7 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
     """
 
     async def run() -> int | None:
-        async with connect(directory) as client:
+        async with connect(directory, timeout) as client:
             standing = await standing_of(client, timeout)
             standing.require_quorum()
             if (change := standing.change) is None:

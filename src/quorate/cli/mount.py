@@ -15,7 +15,7 @@ from typing import Final
 import click
 import uvloop
 
-import quorate
+from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.background import daemon
 from quorate.cli.common.directory import (
@@ -150,7 +150,7 @@ async def _until_signal(work: Coroutine[None, None, None]) -> None:
 async def _mount(
     directory: Path, wanted: Wanted, patience: float, on_mounted: Callable[[device.Options], None]
 ) -> None:
-    async with quorate.connect(directory, wait_seconds=0) as client:
+    async with connect(directory, NO_WAIT) as client:
         await wait_for_cluster(client, patience)
         seconds = max(patience, _ANSWER_SECONDS)
         try:

@@ -11,13 +11,14 @@ from typing import Any, Final, NoReturn
 import click
 
 from quorate import features
+from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import Seconds, json_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.objects.calls import JSON_SUFFIX, RaisedWithFrames, Returned, decode_answer
 from quorate.objects.classes import NAMES
@@ -202,7 +203,7 @@ def _invoke(
         raise ConfigurationError(f"{configuration.service} has no replicated classes: use `quorate invoke`")
 
     async def invoke() -> Answered:
-        async with connect(directory, wait_seconds=timeout) as client:
+        async with connect(directory, timeout) as client:
             chosen = in_format_5 if in_format_5 and await _has_json_calls(client, timeout) else operation
             answered = await invoke_with_receipt(client, chosen, timeout, receipt)
             if not isinstance(decode_answer(answered.result), Returned) and not await _knows(

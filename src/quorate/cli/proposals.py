@@ -10,6 +10,7 @@ from pathlib import Path
 
 import click
 
+from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.newcomers import is_made_beside
 from quorate.admin.pending_changes import forget_proposal
@@ -28,7 +29,7 @@ from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import iso_time, print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.administration import Administration
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import AsyncClient
 from quorate.client.changes import changed_settings, check_proposed
 from quorate.config import ClusterConfiguration, Settings, settings_in
 from quorate.errors import AwaitsApproval, ConfigurationError, RequestFailed
@@ -143,7 +144,7 @@ def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
     load_requester(directory, ask_passphrase)
 
     async def run() -> None:
-        async with connect(directory) as client:
+        async with connect(directory, timeout) as client:
             listed = await in_time(client.access.proposals(), timeout)
             clients, standing = await in_time(client.access.rows(), timeout), await standing_of(client, timeout)
             version = await in_time(pending_version(client, standing), timeout)
@@ -226,7 +227,7 @@ async def _approve(options: Options, number: int) -> None:
                 options.ui.warn(warning)
 
     watcher = Watcher(options, "it is approved: `quorate member list` shows how far it is")
-    async with connect(options.directory) as client:
+    async with connect(options.directory, options.timeout) as client:
         operation = await _open_proposal(client, number, options.timeout)
         clients = await in_time(client.access.rows(), options.timeout)
         standing = await standing_of(client, options.timeout)
@@ -353,7 +354,7 @@ def audit(directory: Path, timeout: float, as_json: bool) -> None:
     """
 
     async def ask() -> tuple[list[AuditEntry], list[AccessRow], ClusterConfiguration]:
-        async with connect(directory) as client:
+        async with connect(directory, timeout) as client:
             entries = await in_time(client.access.audit_log(), timeout)
             return entries, await in_time(client.access.rows(), timeout), client.configuration
 

@@ -14,6 +14,7 @@ import uvloop
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
+from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.backup.place import put_in_place, refuse_existing
 from quorate.cli.common.directory import (
@@ -23,7 +24,7 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.redis_scripts import erasing, scripts
-from quorate.client.aio import connect
+from quorate.client.aio import CONNECT_SECONDS
 from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.redis.migration.comparing import Comparison, compare_all
@@ -254,7 +255,7 @@ def _run(directory: Path, copy: Copy, as_json: bool) -> None:
 
 async def _copy(directory: Path, copy: Copy, tracker: CopyProgress) -> Comparison:
     async with AsyncExitStack() as stack:
-        client = await stack.enter_async_context(connect(directory))
+        client = await stack.enter_async_context(connect(directory, CONNECT_SECONDS))
         cluster = ClusterPlace(client, largest_operation(client.configuration))
         await refuse_old_format(cluster)
         return await copy(stack, cluster, tracker)

@@ -11,6 +11,7 @@ import click
 import msgspec
 
 from quorate import features
+from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.standing import SURVEY_SECONDS, standing_of
 from quorate.cli.client import KEY_DIGITS, find_client
@@ -21,7 +22,6 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.client.aio import connect
 from quorate.errors import ConfigurationError, MalformedMessage, QuorateError, RequestTimeout
 from quorate.messages.access import Grant
 from quorate.redis.engine.script_access import EraseAccess, ScriptAccess, decode_denied
@@ -93,7 +93,7 @@ def _run(
     if set(deny) & set(allow):
         raise ConfigurationError("a client cannot be named with both --deny and --allow")
     try:
-        grants, denied = asyncio.run(asyncio.wait_for(_change(kind, directory, deny, allow), timeout))
+        grants, denied = asyncio.run(_change(kind, directory, deny, allow, timeout))
     except TimeoutError:
         raise RequestTimeout(f"no quorum of replicas answered within {timeout:g} seconds") from None
     rows = [(grant.name, grant.public_key.hex(), grant.public_key not in denied) for grant in grants]
@@ -105,10 +105,10 @@ def _run(
 
 
 async def _change(
-    kind: type[ScriptAccess], directory: Path, deny: tuple[str, ...], allow: tuple[str, ...]
+    kind: type[ScriptAccess], directory: Path, deny: tuple[str, ...], allow: tuple[str, ...], timeout: float
 ) -> tuple[list[Grant], list[bytes]]:
     """Apply the permission changes. Return the active clients, and the keys of the denied ones."""
-    async with connect(directory) as client:
+    async with connect(directory, timeout) as client, asyncio.timeout(timeout):
         rows = await client.access.rows()
         changes = [kind(find_client(rows, name).grant.public_key, name in deny) for name in (*deny, *allow)]
         for change in changes or [kind(None, False)]:

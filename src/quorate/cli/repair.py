@@ -11,6 +11,7 @@ from typing import Final
 
 import click
 
+from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.newcomers import retiring_former
 from quorate.backup.classes import present_version
 from quorate.backup.repair import Repaired, left_by_replicas, repair_cluster
@@ -21,7 +22,6 @@ from quorate.cli.common.other_results import differences_as_json, exit_if_differ
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.signals import signals_as_ctrl_c
-from quorate.client.aio import connect
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
@@ -99,7 +99,7 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
 
 async def _compare_running(directory: Path, timeout: float) -> list[Divergence] | None:
     """Return the divergences between running replicas, or None if none answers."""
-    async with connect(directory, wait_seconds=0) as client:
+    async with connect(directory, NO_WAIT) as client:
         answers = await ask_all(client, timeout)
         if not any(isinstance(answer, Answer) for answer in answers):
             return None

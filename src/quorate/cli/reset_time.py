@@ -8,12 +8,12 @@ from pathlib import Path
 import click
 
 from quorate.admin.clocks import set_time_back
+from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.client.aio import connect
 
 
 @click.command(cls=ClusterCommand)
@@ -46,5 +46,5 @@ def reset_time(directory: Path, timeout: float, as_json: bool) -> None:
 
 
 async def _reset(directory: Path, timeout: float) -> int:
-    async with connect(directory) as client:
+    async with connect(directory, timeout) as client:
         return await set_time_back(client, timeout)

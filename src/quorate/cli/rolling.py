@@ -13,6 +13,7 @@ from typing import Final
 
 import click
 
+from quorate.admin.connecting import NO_WAIT, connect
 from quorate.cli.common.directory import (
     ForwardingCommand,
     directory_argument,
@@ -20,7 +21,7 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import AsyncClient
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
@@ -108,7 +109,7 @@ def rolling(
 
 async def _present_configuration(directory: Path, timeout: float) -> ClusterConfiguration:
     """Fetch the current configuration from the replicas, since the copy in *directory* may be stale."""
-    async with connect(directory, wait_seconds=0) as client:
+    async with connect(directory, NO_WAIT) as client:
         await ask_all(client, timeout)
         return client.configuration
 
@@ -150,7 +151,7 @@ class _Restart:
 
     async def run(self, directory: Path, configuration: ClusterConfiguration) -> None:
         """Restart the remaining replicas one at a time. Raises _RestartAborted at the first problem."""
-        async with connect(directory, wait_seconds=0) as client:
+        async with connect(directory, NO_WAIT) as client:
             self._configuration = configuration.number
             report = await self._until_calm(client, lambda now, _: doubt(now), min(self._patience, _FIRST_SECONDS))
             while self._left:

@@ -13,6 +13,7 @@ from typing import Any, Final
 import click
 from msgspec.structs import astuple
 
+from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.standing import ClusterStatus
 from quorate.auth.keys import KeyPair
 from quorate.cli.common.directory import (
@@ -22,7 +23,6 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.client.aio import connect
 from quorate.config import ClusterConfiguration
 from quorate.folders.folder import client_folder_of, load_client
 from quorate.host.own_command import own_name
@@ -144,7 +144,7 @@ def own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterCo
 async def _ask(
     directory: Path, timeout: float
 ) -> tuple[ClusterConfiguration, list[Answer | NoAnswer], list[Divergence]]:
-    async with connect(directory, wait_seconds=0) as client:
+    async with connect(directory, NO_WAIT) as client:
         answers = await survey(client, timeout)
         return client.configuration, answers, await name_calls(client, compare_answers(answers), timeout)
 

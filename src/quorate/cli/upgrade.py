@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.standing import in_time
 from quorate.admin.versions import Switched, difference, preview, switch
@@ -17,7 +18,6 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.options import Seconds, json_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.client.aio import connect
 from quorate.errors import ConfigurationError, RequestFailed, RequestTimeout
 from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.diagnosis import who_lacks_format
@@ -81,7 +81,7 @@ def upgrade(directory: Path, module: str | None, dry_run: bool, diff: bool, time
 
 def _preview(directory: Path, module: str, timeout: float, as_json: bool, shows_source: bool) -> None:
     async def run() -> tuple[Plan, list[str]]:
-        async with connect(directory) as client:
+        async with connect(directory, timeout) as client:
             plan = await preview(client, module, timeout)
             return plan, await in_time(difference(client), timeout) if shows_source else []
 
@@ -107,7 +107,7 @@ def _print_plan(plan: Plan) -> None:
 
 def _switch(directory: Path, module: str, timeout: float, as_json: bool) -> None:
     async def run() -> Switched:
-        async with connect(directory) as client:
+        async with connect(directory, timeout) as client:
             return await switch(client, module, timeout)
 
     switched = asyncio.run(run())
@@ -125,7 +125,7 @@ def _switch(directory: Path, module: str, timeout: float, as_json: bool) -> None
 
 async def _upgrade(directory: Path, timeout: float) -> int | None:
     """Switch to the newest state format. Return the sequence number of the switch, or None if it is already in use."""
-    async with connect(directory) as client:
+    async with connect(directory, timeout) as client:
         answers = await ask_all(client, timeout)
         report = assess(client.configuration, answers)
         if report.state_format == STATE_FORMAT:

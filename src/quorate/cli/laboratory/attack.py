@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 import click
 import msgspec
 
+from quorate.admin.connecting import NO_WAIT, connect
 from quorate.cli.common.directory import (
     DIR_HELP,
     default_directory,
@@ -22,7 +23,6 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json
 from quorate.cli.laboratory.verdicts import print_catalogue, print_matrix, print_matrix_as_markdown, print_one, summary
-from quorate.client.aio import connect
 from quorate.config import Settings
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.folders.folder import create_cluster
@@ -260,7 +260,7 @@ async def _await_start(client_folder: Path, ended: asyncio.Future[Child]) -> Non
 
 async def _until_up(client_folder: Path) -> None:
     """Wait until every replica answers and is connected to all others."""
-    async with connect(client_folder, wait_seconds=0) as client:
+    async with connect(client_folder, NO_WAIT) as client:
         while True:
             answers = await ask_all(client, _ANSWER_SECONDS)
             reports = [answer for answer in answers if isinstance(answer, Answer)]
