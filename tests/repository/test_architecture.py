@@ -27,6 +27,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "lease_grace": set(),
     "core": {"config", "errors", "messages"},
     "wording": set(),
+    "units": set(),
     "generals": {"wording"},
     "native": set(),
     "service_import": set(),
@@ -186,7 +187,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
-COMMON = {"address", "contract", "features", "host", "lease_grace", "waiters"}
+COMMON = {"address", "contract", "features", "host", "lease_grace", "units", "waiters"}
 """Every part may import these."""
 
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")

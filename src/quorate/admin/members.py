@@ -31,9 +31,11 @@ from quorate.messages.access import NAME_RULE
 from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.runtime.lifetime import is_running
+from quorate.units import parse_duration, parse_integer, parse_size
 
 RESERVED_NAMES: Final = (CLIENT_FOLDER, APPLICATION_FOLDER, AUTHORITY_FOLDER)
 """Folder names that a replica may not take."""
+_UNIT_HINTS: Final = {"ms": ", or a duration such as 5s or 2min", "bytes": ", or a size such as 500M or 1.5GiB"}
 
 
 async def change_members(
@@ -113,10 +115,25 @@ def checked_setting(name: str, value: bool | int | str) -> bool | int | str:
         hint = f"did you mean {alike[0]}?" if alike else "`quorate settings DIRECTORY` lists them"
         raise ConfigurationError(f"there is no setting {name}: {hint}")
     try:
-        converted: bool | int | str = getattr(msgspec.convert({name: value}, Settings, strict=False), name)
-    except msgspec.ValidationError as error:
+        is_number = isinstance(value, str) and type(getattr(Settings(), name)) is int
+        parsed = _parse_number(name, str(value).strip()) if is_number else value
+        converted: bool | int | str = getattr(msgspec.convert({name: parsed}, Settings, strict=False), name)
+    except (msgspec.ValidationError, ValueError) as error:
         raise ConfigurationError(f"{name}={value}: {str(error).partition(' - at')[0]}") from None
     return converted
+
+
+def _parse_number(name: str, text: str) -> int:
+    """Parse the value of a numeric setting, whose name says which units it may have. Raises ValueError."""
+    words = name.split("_")
+    if "ms" in words and (seconds := parse_duration(text)) is not None:
+        if 1000 * seconds % 1:
+            raise ValueError("write a whole number of milliseconds")
+        return int(1000 * seconds)
+    try:
+        return parse_size(text) if "bytes" in words else parse_integer(text)
+    except ValueError as error:
+        raise ValueError(str(error) + "".join(_UNIT_HINTS.get(word, "") for word in words)) from None
 
 
 def wish_for(wanted: dict[str, bool | int | str], standing: ClusterStatus) -> DesiredChange:

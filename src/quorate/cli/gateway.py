@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
 from functools import partial
@@ -219,10 +220,24 @@ def read_password(folder: Path, name: str = PASSWORD_FILE) -> bytes | None:
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror}") from error
     refuse_open_file(path)
-    password = content.partition(b"\n")[0].rstrip(b"\r")
-    if not password:
-        raise ConfigurationError(f"{path} has an empty first line: write the password there, or remove the file")
+    password, *others = content.removeprefix(BOM_UTF8).splitlines() or [b""]
+    if (fault := _fault_of_password(password, has_more_lines=any(map(bytes.strip, others)))) is not None:
+        raise ConfigurationError(f"{path} {fault}")
     return password
+
+
+def _fault_of_password(line: bytes, *, has_more_lines: bool) -> str | None:
+    """Return why the first line of a password file is probably not what its author meant, with the remedy."""
+    text = line.decode(errors="replace")
+    if not line:
+        return "has an empty first line: write the password there, or remove the file"
+    if line.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):
+        return "is in UTF-16: save it as UTF-8"
+    if text != text.strip():
+        return "has white space around the password in its first line: remove that"
+    if text.startswith(("#", ";", "//")) and (has_more_lines or " " in text):
+        return "begins with a comment: the password must be in the first line"
+    return None
 
 
 def _limits(configuration: ClusterConfiguration, timeout: float) -> GatewayLimits:

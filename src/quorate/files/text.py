@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from fractions import Fraction
 from typing import Final
 
 from quorate.errors import ConfigurationError
@@ -12,12 +10,12 @@ from quorate.files.protocol import operations, results
 from quorate.files.protocol.calls import Call, decode_answer, decode_call, encode_call
 from quorate.files.protocol.errors import Errno, Refused
 from quorate.files.protocol.operations import FOUND, GetRoot
+from quorate.units import SIZE_UNITS, parse_size
 
 _USAGE: Final = (
     "the file service takes `volumes`, `df [VOLUME [UID]]`, `volume VOLUME BYTES FILES` and "
     "`quota VOLUME UID BYTES FILES`; a number may end in K, M, G or T, and a quota may be `none`"
 )
-_FACTORS: Final = {b"": 1, b"K": 1 << 10, b"M": 1 << 20, b"G": 1 << 30, b"T": 1 << 40}
 _REASONS: Final = {
     Errno.EPERM: "only an administrator may do that",
     Errno.EACCES: "this client may not use that volume",
@@ -73,17 +71,17 @@ def for_programs(answer: bytes) -> bytes:
 
 def parse_number(word: bytes) -> int | None:
     """The value of a word such as `100G` or `1.5 GiB`; None if it is malformed or too large."""
-    found = re.fullmatch(rb"([0-9]{1,19})|([0-9]{1,19}(?:\.[0-9]{1,19})?) ?([KMGT])(?:I?B)?", word.upper())
-    if found is None:
+    try:
+        number = parse_size(word.decode())
+    except ValueError:
         return None
-    number = int(Fraction((found[1] or found[2]).decode()) * _FACTORS[found[3] or b""])
     return number if number < 2**63 else None
 
 
 def format_size(size: int) -> str:
     """Bytes in the units of `parse_number`, such as `1.5 GiB`."""
-    unit = max((unit for unit, factor in _FACTORS.items() if factor <= size), key=_FACTORS.__getitem__, default=b"")
-    return f"{size / _FACTORS[unit]:,.1f} {unit.decode()}iB" if unit else f"{size} B"
+    unit = max((unit for unit, factor in SIZE_UNITS.items() if factor <= size), key=SIZE_UNITS.__getitem__, default="")
+    return f"{size / SIZE_UNITS[unit]:,.1f} {unit}iB" if unit else f"{size} B"
 
 
 def _number(word: bytes) -> int:

@@ -6,7 +6,6 @@ import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stdout
-from datetime import UTC, datetime, timedelta
 from itertools import takewhile
 from pathlib import Path
 from typing import Final
@@ -20,6 +19,7 @@ from quorate.cli.common.output import iso_time, print_json, say
 from quorate.cli.common.reading_bar import reading_bar
 from quorate.cli.common.terminal import Terminal
 from quorate.errors import BackupRefused, ConfigurationError
+from quorate.units import parse_timestamp
 
 GAP: Final = 8
 """Exit code for a history from which batches are missing."""
@@ -29,12 +29,9 @@ COLLECT: Final = "`quorate backup --incremental` adds the latest batches"
 def parse_time(text: str) -> Moment:
     """Parse an ISO 8601 time, which must have a zone."""
     try:
-        time = datetime.fromisoformat(text)
-    except ValueError:
-        raise click.BadParameter(f"{text!r} is no time such as 2027-03-13T14:07:12Z") from None
-    if time.tzinfo is None:
-        raise click.BadParameter(f"{text} has no time zone: write {time.isoformat()}Z for UTC, or end it like +01:00")
-    return Moment(time=(time - datetime.fromtimestamp(0, UTC)) // timedelta(microseconds=1))
+        return Moment(time=parse_timestamp(text))
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
 
 
 def parse_position(text: str) -> Moment:

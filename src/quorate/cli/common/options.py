@@ -8,6 +8,8 @@ from typing import Any, Final, TypeVar
 
 import click
 
+from quorate.units import parse_duration
+
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 WANTS_JSON: Final = "quorate.wants_json"
 """Key in click's `Context.meta` that tells the error handler in `cli.main` that `--json` was given."""
@@ -20,10 +22,14 @@ class Seconds(click.FloatRange):
         super().__init__(min=least or 0, min_open=least is None)
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """Parse the number, rejecting `nan` and `inf`."""
-        seconds: float = super().convert(value, param, ctx)
+        """Parse a number of seconds, or a duration with a unit. Rejects `nan` and `inf`."""
+        try:
+            seconds = float(value if (duration := parse_duration(str(value))) is None else duration)
+        except ValueError:
+            seconds = math.nan
         if not math.isfinite(seconds):
-            self.fail(f"{value!r} is not a number of seconds.", param, ctx)
+            self.fail(f"{value!r} is not a number of seconds, or a duration such as 500ms, 5min or 1d.", param, ctx)
+        super().convert(seconds, param, ctx)  # checks the range
         return seconds
 
 
