@@ -12,13 +12,21 @@ import pytest
 from click.testing import CliRunner, Result
 
 from quorate.admin import added_clients
-from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, open_authority, write_certificate
+from quorate.auth.certificates import (
+    AUTHORITY_FILE,
+    CERTIFICATE_FILE,
+    MEMBER_DAYS,
+    Authority,
+    open_authority,
+    write_certificate,
+)
 from quorate.auth.keyfile import PASSPHRASE_FILE_VARIABLE, PASSPHRASE_VARIABLE, read_passphrase, read_seed
 from quorate.cli.gateway import password_path, read_password
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder, create_client, create_cluster, load_client
+from quorate.monitor.survey import days_until
 from quorate.net.tls import credentials_of
 from support.needs import need_root
 
@@ -75,6 +83,60 @@ def test_renewal_makes_new_certificates_and_keeps_whom_members_believe(secured: 
     assert not set(certificates) & set(member_files(secured, CERTIFICATE_FILE))
     assert member_files(secured, AUTHORITY_FILE) == authorities
     assert f"Copy {CERTIFICATE_FILE} of each folder over the old one" in result.stdout
+
+
+def age_authority(cluster: ClusterFolder, days_left: int) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("quorate.auth.certificates.AUTHORITY_DAYS", days_left)
+        aged = Authority(read_seed(cluster.authority() / "private.key"))
+    for folder in (cluster.authority(), *(folder for folder, _, _ in cluster.members())):
+        (folder / AUTHORITY_FILE).write_text(aged.pem)
+
+
+def days_left(client: Path) -> int:
+    """The lifetime of a client's chain of certificates, as a real handshake finds it."""
+    return days_until(credentials_of(client, *load_client(client)).expires)
+
+
+@pytest.mark.parametrize("days", [-50, 20, MEMBER_DAYS - 5])
+def test_renewal_renews_an_authority_that_would_end_first(secured: ClusterFolder, days: int) -> None:
+    age_authority(secured, days)
+    other = Authority(b"\x08" * 32).pem
+    with (secured.client() / AUTHORITY_FILE).open("a") as file:
+        file.write(other)
+
+    result = quorate("init", str(secured.path), "--renew-certificates")
+
+    assert result.exit_code == 0, result.stderr
+    assert f"copy its {AUTHORITY_FILE} to every member" in result.stdout
+    assert days_left(secured.client()) >= MEMBER_DAYS - 1
+    renewed = (secured.authority() / AUTHORITY_FILE).read_text()
+    assert set(member_files(secured, AUTHORITY_FILE)) == {renewed, renewed + other}
+
+
+@pytest.mark.parametrize("not_copied", [AUTHORITY_FILE, CERTIFICATE_FILE])
+def test_files_from_before_and_after_the_authoritys_renewal_work_together(
+    secured: ClusterFolder, not_copied: str
+) -> None:
+    age_authority(secured, 20)
+    old = (secured.client() / not_copied).read_text()
+    assert quorate("init", str(secured.path), "--renew-certificates").exit_code == 0
+
+    (secured.client() / not_copied).write_text(old)
+
+    assert days_left(secured.client()) >= 19
+    assert quorate("init", str(secured.path), "--renew-certificates").exit_code == 0
+    assert days_left(secured.client()) >= MEMBER_DAYS - 1
+
+
+def test_an_expired_authority_certifies_no_new_client(secured: ClusterFolder, tmp_path: Path) -> None:
+    age_authority(secured, -50)
+
+    result = quorate("client", "add", str(secured.path), "web", "--out", str(tmp_path / "web"))
+
+    assert result.exit_code == 2
+    assert "--renew-certificates" in result.stderr
+    assert not (tmp_path / "web").exists()
 
 
 def test_renewal_by_root_leaves_each_certificate_to_its_owner(secured: ClusterFolder) -> None:

@@ -13,6 +13,7 @@ from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import AUTHORITY_FOLDER, KEY_FILE, client_folder_of
+from quorate.monitor.diagnosis import RENEW
 
 
 def authority_of(directory: Path, named: Path | None) -> Path:
@@ -41,6 +42,10 @@ def certifier(
         )
     signs = open_authority(place, read_seed(place / KEY_FILE, passphrase_of))
     signs.refuse_unless_believed(administrator / AUTHORITY_FILE)
+    if not signs.is_valid_for(0):
+        raise ConfigurationError(
+            f"the certificate in {place} has expired, or is not valid yet: check this machine's clock; {RENEW}"
+        )
     believed = (administrator / AUTHORITY_FILE).read_text(encoding="utf-8")
 
     def certify(folder: Path, key_pair: KeyPair) -> None:

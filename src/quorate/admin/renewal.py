@@ -12,7 +12,14 @@ from quorate.admin import added_clients
 from quorate.admin.founding import certify_self
 from quorate.admin.newcomers import retiring_former
 from quorate.admin.ui import UI
-from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, open_authority, renew_certificate
+from quorate.auth.certificates import (
+    AUTHORITY_FILE,
+    CERTIFICATE_FILE,
+    MEMBER_DAYS,
+    Authority,
+    open_authority,
+    renew_certificate,
+)
 from quorate.auth.files import new_folder, replace_file, write_new
 from quorate.auth.keyfile import is_encrypted, new_salt, read_seed, render_key
 from quorate.auth.keys import SEED_BYTES
@@ -106,6 +113,7 @@ def renew_certificates(directory: Path, clients: Sequence[Path], ui: UI) -> None
         authority.refuse_unless_believed(folder / AUTHORITY_FILE)
     named = [added_clients.open_client(folder, authority, ui.passphrase) for folder in clients]
     try:
+        _renew_authority(authority, cluster.authority(), ui)
         for folder, name, host in here:
             renew_certificate(folder, authority, name, host, load_key(folder / KEY_FILE, ui.passphrase))
         others = _issue_for_replicas_elsewhere(cluster, authority)
@@ -122,9 +130,18 @@ def renew_certificates(directory: Path, clients: Sequence[Path], ui: UI) -> None
         ui.tell(f"  {folder}  {name}" + ("" if host is None else f" at {host}"))
     for path, name in others:
         ui.tell(f"  {path}  {name}" + ("" if path.name == CERTIFICATE_FILE else f"; name it {CERTIFICATE_FILE} there"))
+    ui.tell(f"The authority ends on {authority.expires.date()}: copy {AUTHORITY_FILE} too, where it is older.")
     ui.tell(f"If `quorate member list {directory}` shows other replicas, give this command again after it.")
     ui.tell("If `quorate client list` shows other clients, give their folders with --client.")
     ui.tell("Running members use it for new connections, without a restart.")
+
+
+def _renew_authority(authority: Authority, folder: Path, ui: UI) -> None:
+    """Renew the certificate of an authority that would end before the certificates that it signs. Raises OSError."""
+    if not authority.is_valid_for(MEMBER_DAYS):
+        authority.renew()
+        authority.update_in(folder / AUTHORITY_FILE)
+        ui.tell(f"{folder} has a new certificate, with the same key: copy its {AUTHORITY_FILE} to every member too")
 
 
 def _create_first_authority(cluster: ClusterFolder, ui: UI) -> None:

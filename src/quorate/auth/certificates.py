@@ -58,6 +58,19 @@ class Authority:
         """The CA certificate, which members keep in `authority.pem`."""
         return _pem(self._certificate)
 
+    @property
+    def expires(self) -> datetime:
+        """When the CA certificate ends, and with it all that it has signed."""
+        return self._certificate.not_valid_after_utc
+
+    def is_valid_for(self, days: int) -> bool:
+        """Whether the CA certificate is valid from now until *days* later."""
+        return self._certificate.not_valid_before_utc <= datetime.now(UTC) <= self.expires - timedelta(days=days)
+
+    def renew(self) -> None:
+        """Sign a new CA certificate. Key and name stay, so members with either certificate accept each other."""
+        self._certificate = self._sign_own()
+
     def issue(self, name: str, host: str | None, key_pair: KeyPair | None, days: int = MEMBER_DAYS) -> str:
         """Return the contents of a new `tls.pem`: a key and its certificate. With *key_pair*, the key is encrypted."""
         from cryptography import x509
@@ -84,17 +97,21 @@ class Authority:
 
     def refuse_unless_believed(self, path: Path) -> None:
         """Raise an error if a member's `authority.pem` does not have this authority's certificate."""
-        from cryptography import x509
-
-        try:
-            believed = x509.load_pem_x509_certificates(_read(path))
-        except ValueError:
-            believed = []
-        if self._certificate not in believed:
+        if not any(map(self._is_own, _trusted(path))):
             raise ConfigurationError(
                 f"{path} does not hold the certificate of the authority that is to sign, and nothing was changed: "
                 f"append it there and to the {AUTHORITY_FILE} of every member that runs, then do this again"
             )
+
+    def update_in(self, path: Path) -> None:
+        """Replace earlier certificates of this authority in a member's `authority.pem`. Raises OSError."""
+        trusted = _trusted(path)
+        updated = [self._certificate if self._is_own(one) else one for one in trusted]
+        if updated != trusted:
+            replace_file(path, "".join(map(_pem, updated)), 0o644)
+
+    def _is_own(self, certificate: x509.Certificate) -> bool:
+        return certificate.subject == self._certificate.subject and certificate.public_key() == self._key.public_key()
 
     def _sign_own(self) -> x509.Certificate:
         from cryptography import x509
@@ -130,6 +147,15 @@ def _parse(pem: bytes) -> x509.Certificate:
     from cryptography import x509
 
     return x509.load_pem_x509_certificate(pem)
+
+
+def _trusted(path: Path) -> list[x509.Certificate]:
+    from cryptography import x509
+
+    try:
+        return x509.load_pem_x509_certificates(_read(path))
+    except ValueError:
+        return []
 
 
 def _builder(name: str, issuer: x509.Name, public_key: object, days: int) -> x509.CertificateBuilder:
@@ -180,7 +206,8 @@ def write_certificate(folder: Path, authority: Authority, name: str, host: str |
 
 
 def renew_certificate(folder: Path, authority: Authority, name: str, host: str | None, key_pair: KeyPair) -> None:
-    """Replace a member's certificate, leaving its trusted authorities unchanged."""
+    """Replace a member's certificate, and its copy of a renewed CA certificate. It trusts the same authorities."""
+    authority.update_in(folder / AUTHORITY_FILE)
     replace_file(folder / CERTIFICATE_FILE, authority.issue(name, host, key_pair), 0o600)
 
 
