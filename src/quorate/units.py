@@ -8,7 +8,15 @@ from fractions import Fraction
 from typing import Final
 
 SIZE_UNITS: Final = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
-_SECONDS: Final = {"ms": Fraction(1, 1000), "s": 1, "sec": 1, "m": 60, "min": 60, "h": 3600, "d": 86_400}
+_SECONDS: Final[dict[str, Fraction | int]] = {
+    "ms": Fraction(1, 1000),
+    "s": 1,
+    "sec": 1,
+    "m": 60,
+    "min": 60,
+    "h": 3600,
+    "d": 86_400,
+}
 _NUMBER: Final = r"[0-9]{1,19}(?:_[0-9]{3}){0,6}(?:\.[0-9]{1,19})?"
 _TIME: Final = re.compile(
     r"""
