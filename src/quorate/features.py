@@ -92,3 +92,6 @@ SORTED_MAPS: Final = 5
 IDEMPOTENCY_KEYS: Final = 5
 JSON_CALLS: Final = 5  # replicas convert arguments and results, and describe them as JSON Schema
 AGREED_VALUES: Final = 5  # in new versions of classes, clocks and `random` are agreed, and entropy is refused
+
+# Format 6
+REVOKE_OWNER: Final = 6  # one operation revokes all keys of an organisation

@@ -55,6 +55,37 @@ def test_a_client_from_its_folder_to_its_end(shared_cluster: Any, helpers: Any, 
     assert revoked["sequence_number"] > again["sequence_number"]
 
 
+def test_doctor_names_the_keys_of_a_former_organisation_until_they_are_revoked(
+    start_cluster: Any, helpers: Any, tmp_path: Path
+) -> None:
+    cluster = str(start_cluster(with_redis=False).wait_until_up().directory)
+
+    def quorate(*words: str, code: int = 0) -> str:
+        completed = helpers.quorate(*words)
+        assert completed.returncode == code, completed.stdout + completed.stderr
+        return str(completed.stdout + completed.stderr)
+
+    def findings() -> list[dict[str, str]]:
+        checks = json.loads(helpers.quorate("doctor", cluster, "--json", "--timeout", "20").stdout)["checks"]
+        [check] = [check for check in checks if check["name"] == "organisations"]
+        assert check["answer"] != "unknown"
+        return list(check["findings"])
+
+    for name, *role in (["lima", "--admin"], ["shop"], ["books", "--auditor"]):
+        quorate("client", "add", cluster, name, "--owner", "lima", "--out", str(tmp_path / name), *role)
+    assert "the other keys of lima stay valid" in quorate("client", "revoke", cluster, "lima")
+    [finding] = findings()
+    assert (finding["urgency"], "(books, shop)" in finding["text"]) == ("soon", True)
+
+    assert "no key belongs to 'Lima'" in quorate("client", "revoke", cluster, "--owner", "Lima", code=2)
+    assert "either" in quorate("client", "revoke", cluster, "shop", "--owner", "lima", code=2)
+    assert "either" in quorate("client", "revoke", cluster, code=2)
+    done = json.loads(quorate("client", "revoke", cluster, "--owner=lima", "--json"))
+    assert f"number {done['sequence_number']}" in quorate("client", "revoke", "--dir", cluster, "--owner", "lima")
+    assert "was revoked" in quorate("invoke", str(tmp_path / "shop"), "--", "GET", "a", code=1)
+    assert findings() == []
+
+
 @pytest.mark.long
 def test_with_tls_a_new_client_gets_a_certificate_and_an_encrypted_key(
     start_cluster: Any, helpers: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -128,6 +128,27 @@ def found_and_replace(members, absent=None):
 def test_four_users_found_a_cluster_and_replace_a_member_by_three_approvals(members):
     found_and_replace(members)
     assert "NOPERM" in members.run("riga", "quorate invoke shop -- FLUSHALL || true")
+    expel_lima(members)
+
+
+def expel_lima(members):
+    members.run("lima", "quorate client add admin lima-app --out app")
+    members.run("lima", "quorate invoke app -- INCR orders")
+    said = []
+
+    def look(line):
+        if "approve admin 2" in line:
+            said.append(members.run("riga", "quorate proposal list admin"))
+            members.run("lima", "quorate client add admin lima-auditor --auditor --out auditor")
+
+    clients = members.follow("A member leaves", look)
+
+    assert "revoke all keys of lima, at present: lima, lima-app" in said[0]
+    assert re.findall(r"(\S+) +\w+ +nothing: revoked", clients) == ["lima", "lima-app", "lima-auditor"]
+    assert re.search("revoke-owner +lima: lima lima-app lima-auditor", members.run("bern", "quorate audit admin"))
+    assert members.replicas["lima", "new"].wait(30) == 4
+    members.run("lima", "quorate invoke app --timeout 2 -- INCR orders", code=1)
+    assert members.run("riga", "quorate invoke shop -- INCR orders").strip() == "4"
 
 
 @pytest.mark.long

@@ -18,6 +18,7 @@ from quorate.config import Settings
 from quorate.core.quorum import quorums_of
 from quorate.folders.folder import ClusterFolder, create_cluster, load_replica
 from quorate.local.addresses import LOOPBACK, free_ports
+from quorate.messages.access import AccessRow, Grant
 from quorate.messages.codec import Envelope, encode, encode_envelope
 from quorate.messages.protocol import Checkpoint, Commit
 from quorate.monitor.bundle import events_in
@@ -39,7 +40,7 @@ def cluster_folder(tmp_path: Path) -> ClusterFolder:
 
 
 def evidence_of(cluster: ClusterFolder, answers: list[Any]) -> Evidence:
-    return Evidence(cluster.configuration, parsed(answers), Trial(True, []), Trial(False, []), {}, [])
+    return Evidence(cluster.configuration, parsed(answers), Trial(True, []), Trial(False, []), {}, [], clients=[])
 
 
 def denied(cluster: ClusterFolder, answers: list[Any]) -> tuple[int, dict[str, str]]:
@@ -238,3 +239,27 @@ def test_disaster_recovery_is_suggested_only_without_a_quorum(cluster_folder: Cl
 def test_approvals_without_multi_party_are_a_warning(cluster_folder, needed, questions):
     answers = [one | {"approvals_needed": count} for one, count in zip(answers_of(4), needed, strict=True)]
     assert list(denied(cluster_folder, answers)[1]) == questions
+
+
+@pytest.mark.parametrize(
+    ("administrators", "answer", "code", "is_named"),
+    [([0], "yes", 0, False), ([7, 0], "yes", 0, False), ([7], "no", 3, True), ([], "yes", 0, True)],
+    ids=["present", "replaced", "revoked", "never had one"],
+)
+def test_keys_of_an_organisation_without_an_administrator_are_named(
+    cluster_folder, administrators, answer, code, is_named
+):
+    rows = [AccessRow(Grant(b"%32d" % at, "lima", True, owner="lima"), at) for at in administrators]
+    rows += [AccessRow(Grant(b"a" * 32, "shop", owner="lima")), AccessRow(Grant(b"b" * 32, "old", owner="lima"), 5)]
+    rows += [AccessRow(Grant(b"c" * 32, "nobodys")), AccessRow(Grant(b"d" * 32, "gone", owner="bern"), 5)]
+
+    checks = examine(evidence_of(cluster_folder, answers_of(4))._replace(clients=rows))
+
+    [check] = [check for check in checks if check.name == "organisations"]
+    assert (check.answer, exit_code(checks), len(check.findings)) == (answer, code, is_named)
+    assert all("(shop)" in one.text and "--owner lima" in one.text for one in check.findings)
+
+
+def test_organisations_are_unknown_without_the_access_table(cluster_folder):
+    checks = examine(evidence_of(cluster_folder, answers_of(4))._replace(clients=None))
+    assert {check.name for check in checks if check.answer == "unknown"} == {"restore", "organisations"}

@@ -94,6 +94,42 @@ def test_access_9_keys_of_format_4_keep_their_bytes_until_they_get_owners():
     assert isinstance(cluster.ask(D, RevokeClient(NEW)), Accepted)
 
 
+def test_access_12_one_proposal_revokes_the_keys_that_an_organisation_has_in_the_end():
+    cluster, expel = Cluster(state_format=6), op.RevokeOwner("d")
+    cluster.ask(D, AddClient(Grant(NEW, "shop", owner="d")))
+    cluster.ask(D, op.PermitVersion("v"))
+    assert [cluster.ask(one, expel).approvals for one in (A, B)] == [1, 2]
+    cluster.ask(D, AddClient(Grant(OTHER, "late", is_read_only=True, owner="d", is_auditor=True)))
+    assert not cluster.tables.access.revoked()
+
+    done = cluster.ask(C, expel)
+
+    assert cluster.ask(A, expel) == done, "a repetition proposes nothing"
+    assert cluster.tables.access.revoked() == {D, NEW, OTHER}
+    assert cluster.ask(A, op.ListProposals(0)).rows == ()
+    entry = cluster.ask(A, op.ListAudit(0)).rows[-1]
+    assert (entry.approvers, entry.action, entry.subject) == ((A, B, C), "revoke-owner", "d: d late shop")
+    assert entry.sequence_number == done.sequence_number == cluster.tables.access.revoked_at(OTHER)
+
+
+def test_access_12_enough_organisations_must_remain():
+    cluster = Cluster(state_format=6)
+    assert "no key belongs" in cluster.ask(A, op.RevokeOwner("e")).reason
+    cluster.approve(op.RevokeOwner("d"))
+    assert "as many organisations" in cluster.ask(A, op.RevokeOwner("c")).reason
+    cluster.approve(op.RequireApprovals(1, 60))
+    assert [type(cluster.ask(A, op.RevokeOwner(owner))) for owner in "bc"] == [Accepted, Accepted]
+    assert "last administrator" in cluster.ask(A, op.RevokeOwner("a")).reason
+    assert cluster.tables.access.administrators() == {A}
+
+
+def test_access_12_is_no_operation_in_format_5():
+    cluster = Cluster()
+    assert cluster.ask(A, op.RevokeOwner("d")) == Refused(op.NO_OPERATION)
+    cluster.approve(op.RaiseStateFormat(6))
+    cluster.approve(op.RevokeOwner("d"))
+
+
 def test_access_10_an_auditor_reads_the_tables_and_changes_nothing():
     cluster, auditor = Cluster(), Grant(NEW, "auditor", is_read_only=True, owner="a", is_auditor=True)
     assert isinstance(cluster.ask(A, AddClient(replace(auditor, is_read_only=False))), Refused)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import shutil
-from collections.abc import Awaitable, Callable, Container
+from collections.abc import Awaitable, Callable, Container, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
@@ -43,6 +43,7 @@ from quorate.messages.access import (
     PREFIXES_MAX,
     AccessRow,
     AssignOwner,
+    active_grants,
     conflicts,
 )
 
@@ -318,33 +319,64 @@ def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
     print_table(["client", "key", "may"], cells)
 
 
-@client.command(cls=ClusterCommand)
+class _RevokeCommand(ClusterCommand):
+    def names_directory(self, words: Sequence[str], args: Sequence[str]) -> bool:
+        """Whether the first word is DIRECTORY. With --owner, no client's name follows it."""
+        has_owner = any(word.partition("=")[0] == "--owner" for word in args)
+        return len(words) > (0 if has_owner else 1)
+
+
+@client.command(cls=_RevokeCommand)
 @directory_argument
-@click.argument("name_or_key")
+@click.argument("name_or_key", required=False)
+@click.option("--owner", metavar="NAME", help="Instead of one client: revoke all keys of this organisation.")
 @json_option
 @timeout_option
 @passphrase_option
-def revoke(directory: Path, name_or_key: str, as_json: bool, timeout: float) -> None:
+def revoke(directory: Path, name_or_key: str | None, owner: str | None, as_json: bool, timeout: float) -> None:
     """Revoke a client permanently. Give its name, or the first digits of its public key.
 
     From one sequence number on, every replica refuses its requests, closes its sessions and its links. The key cannot
-    be added again, but the name can be reused.
+    be added again, but the name can be reused. --owner revokes the administrators and clients that an organisation
+    has when the last approval is given.
 
     \b
     Example:  quorate client revoke quorate-data reports
+              quorate client revoke admin --owner lima
 
     Exit codes: 0 it is revoked; 1 it was refused, or the request timed out; 2 there is no such client; 5 the change
     awaits approvals.
     """
+    if owner is not None and name_or_key is None:
+        _revoke_owner(directory, owner, as_json, timeout)
+        return
+    if owner is not None or name_or_key is None:
+        raise ConfigurationError("give either a client's name or key, or --owner for all keys of an organisation")
 
     async def find_and_revoke(access: Administration) -> tuple[AccessRow, int]:
-        row = find_client(await access.rows(), name_or_key)
+        row = find_client(rows := await access.rows(), name_or_key)
+        for line in describe_remaining(rows, row.grant.public_key):
+            click.echo(f"WARNING: {line}", err=True)
         return row, await access.revoke(row.grant.public_key)
 
     row, number = administer(directory, timeout, find_and_revoke)
     name, key = row.grant.name, row.grant.public_key.hex()
     line = f"{name}, key {key[:KEY_DIGITS]}…, was revoked at sequence number {number}"
     _ChangedClient(name, key, number, [line]).show(as_json)
+
+
+def _revoke_owner(directory: Path, owner: str, as_json: bool, timeout: float) -> None:
+    async def find_and_revoke(access: Administration) -> int:
+        if not owner or all(row.grant.owner != owner for row in await access.rows()):
+            raise ConfigurationError(f"no key belongs to {owner!r}: quorate client list shows the organisations")
+        return await access.revoke_owner(owner)
+
+    number = administer(directory, timeout, find_and_revoke)
+    if as_json:
+        print_json({"owner": owner, "sequence_number": number})
+    else:
+        say(f"all keys of {owner} are revoked since sequence number {number}")
+        say(f"  if it runs a replica, that is still a member: `{own_name()} member remove` removes it")
 
 
 @client.command(cls=ClusterCommand)
@@ -412,6 +444,15 @@ def describe_conflicts(rows: list[AccessRow], keys: Container[bytes], name: str 
         f"key {row.grant.public_key.hex()[:KEY_DIGITS]}…"
         for row in conflicts(rows, keys, name)
     ]
+
+
+def describe_remaining(rows: list[AccessRow], key: bytes) -> list[str]:
+    """Describe the clients that keep their rights if *key*, the last administrator of an organisation, is revoked."""
+    owner = next((row.grant.owner for row in rows if row.grant.public_key == key), "")
+    grants = active_grants(rows, owner) if owner else []
+    if len(grants) == 1 or [grant.public_key for grant in grants if grant.is_administrator] != [key]:
+        return []
+    return [f"the other keys of {owner} stay valid: `{own_name()} client revoke --owner {owner}` revokes them all"]
 
 
 def _as_object(row: AccessRow) -> dict[str, object]:

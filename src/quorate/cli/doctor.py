@@ -8,6 +8,7 @@ import platform
 import sys
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,6 +17,7 @@ from msgspec.structs import asdict
 
 import quorate
 from quorate.admin.connecting import NO_WAIT, connect
+from quorate.admin.standing import in_time
 from quorate.auth.files import write_new
 from quorate.backup.verification import anchor_of, open_backup, verify
 from quorate.cli.common.directory import (
@@ -30,6 +32,7 @@ from quorate.client.aio import AsyncClient
 from quorate.config import ClusterConfiguration
 from quorate.errors import BackupRefused, ConfigurationError, RequestFailed
 from quorate.folders.folder import load_client
+from quorate.messages.access import AccessRow
 from quorate.messages.report import CONNECTED
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.bundle import events_in
@@ -78,7 +81,7 @@ _TIMEOUTS_TO_ORDER: Final = 4
 def doctor(
     directory: Path, backup: Path | None, bundle: Path | None, logs: tuple[Path, ...], as_json: bool, timeout: float
 ) -> None:
-    """Examine the cluster in DIRECTORY: answer fifteen questions with yes, no or unknown, and say what to do.
+    """Examine the cluster in DIRECTORY: answer sixteen questions with yes, no or unknown, and say what to do.
 
     DIRECTORY is the cluster's folder or a client's. With an administrator's key, doctor tests ordering with one empty
     operation. If a replica does not answer and its folder is in DIRECTORY, it reads that folder, and changes nothing
@@ -115,8 +118,9 @@ def _gather(directory: Path, backup: Path | None, timeout: float) -> Evidence:
     key_pair, configuration = load_client(directory, ask_passphrase)
     restorable = _try_backup(backup, directory)
     own = key_pair.public_key.hex()
-    is_administrator = any(client.administrator for client in configuration.clients if client.public_key == own)
-    configuration, answers, diverged, ordering, proofs = asyncio.run(_ask(directory, is_administrator, timeout))
+    may_audit = any(one.administrator or one.auditor for one in configuration.clients if one.public_key == own)
+    configuration, answers, diverged, proofs = asyncio.run(_ask(directory, timeout))
+    ordering, clients = asyncio.run(_try_if_possible(directory, assess(configuration, answers), may_audit, timeout))
     folders = {
         replica_id: look_into(folder, configuration, ask_passphrase)
         for replica_id, answer in enumerate(answers)
@@ -124,33 +128,38 @@ def _gather(directory: Path, backup: Path | None, timeout: float) -> Evidence:
     }
     ending = own_certificate(directory, key_pair, configuration)
     calls, stuck = [one.with_remedy(directory) for one in diverged], stuck_calls(directory, configuration, folders)
-    return Evidence(configuration, answers, ordering, restorable, folders, ending, calls, stuck, proofs, own)
+    return Evidence(configuration, answers, ordering, restorable, folders, ending, calls, stuck, proofs, own, clients)
 
 
 async def _ask(
-    directory: Path, is_administrator: bool, timeout: float
-) -> tuple[ClusterConfiguration, list[Answer | NoAnswer], list[Divergence], Trial, Gathered]:
+    directory: Path, timeout: float
+) -> tuple[ClusterConfiguration, list[Answer | NoAnswer], list[Divergence], Gathered]:
     async with connect(directory, NO_WAIT) as client:
         answers = await survey(client, timeout)
         configuration = client.configuration
         diverged = await name_calls(client, compare_answers(answers), timeout)
         proofs = await gather(client, directory, answers, timeout)
-    ordering = await _try_if_possible(directory, assess(configuration, answers), is_administrator, timeout)
-    return configuration, answers, diverged, ordering, proofs
+    return configuration, answers, diverged, proofs
 
 
-async def _try_if_possible(directory: Path, report: Health, is_administrator: bool, timeout: float) -> Trial:
+async def _try_if_possible(
+    directory: Path, report: Health, may_audit: bool, timeout: float
+) -> tuple[Trial, list[AccessRow] | None]:
+    """Order an empty operation, and then read the access table."""
     if report.faults_left < 0:
-        return Trial(False, [Finding("note", "not tried, as no quorum is reachable")])
-    if not is_administrator:
-        return Trial(False, [Finding("note", "not tried: that takes an administrator's folder")])
+        return Trial(False, [Finding("note", "not tried, as no quorum is reachable")]), None
+    if not may_audit:
+        return Trial(False, [Finding("note", "not tried: that takes an administrator's folder")]), None
     # Use a new client: backups send no replies over a link that has only carried status queries, so the first client
     # would have to retransmit.
     async with connect(directory, NO_WAIT) as client:
         end = time.monotonic() + timeout
         while not set(report.voting) <= set(client.connected) and time.monotonic() < end:
             await asyncio.sleep(_POLL_SECONDS)
-        return await _try_ordering(client, timeout)
+        ordering = await _try_ordering(client, timeout)
+        with suppress(RequestFailed):
+            return ordering, await in_time(client.access.rows(), timeout)
+        return ordering, None
 
 
 async def _try_ordering(client: AsyncClient, timeout: float) -> Trial:

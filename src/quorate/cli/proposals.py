@@ -18,7 +18,7 @@ from quorate.admin.refusals import refuse_harm
 from quorate.admin.standing import ClusterStatus, describe, describe_group, in_time, standing_of
 from quorate.admin.versions import carry_out, pending_version, refuse_unless_staged, review
 from quorate.admin.watching import Options, Watcher
-from quorate.cli.client import KEY_DIGITS, administer, describe_conflicts, find_client
+from quorate.cli.client import KEY_DIGITS, administer, describe_conflicts, describe_remaining, find_client
 from quorate.cli.client import describe as describe_client
 from quorate.cli.common.changes import change_options
 from quorate.cli.common.directory import (
@@ -48,6 +48,8 @@ from quorate.messages.access import (
     RequireApprovals,
     ResetTime,
     RevokeClient,
+    RevokeOwner,
+    active_grants,
     decode_operation,
 )
 from quorate.messages.approvals import APPROVALS_MAX, HOUR, PROPOSAL_SECONDS, AuditEntry, subject_of_membership
@@ -89,7 +91,10 @@ class _Describer:
                 rows = self._rows if grant.is_administrator or self._settings.multi_party else []
                 return [line, *describe_conflicts(rows, {grant.public_key}, grant.name)]
             case RevokeClient(key):
-                return [f"revoke {self._client(key)}"]
+                return [f"revoke {self._client(key)}", *describe_remaining(self._rows, key)]
+            case RevokeOwner(owner):
+                names = ", ".join(grant.name for grant in active_grants(self._rows, owner))
+                return [f"revoke all keys of {owner}, at present: {names or 'none'}"]
             case AssignOwner(keys, owner):
                 return [f"assign to {owner}: {self._client(key)}" for key in keys]
             case PermitAction(key, action):

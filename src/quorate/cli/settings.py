@@ -33,7 +33,8 @@ def settings(options: Options, as_json: bool, changes: tuple[str, ...]) -> None:
     """Show the settings of a running cluster, or change some at all its members.
 
     DIRECTORY is the cluster's folder, or a client's; only an administrator changes anything. All replicas take the new
-    values at the same sequence number, and write them into their cluster.toml. Clients and gateways follow.
+    values at the same sequence number, and write them into their cluster.toml. Clients and gateways follow. A duration
+    may end in ms, s, min, h or d, and a size in K, M, G or T, which are powers of 1024 with or without B or iB.
 
     \b
     Example:  quorate settings quorate-data

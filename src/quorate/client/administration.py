@@ -32,6 +32,7 @@ from quorate.messages.access import (
     RequireApprovals,
     ResetTime,
     RevokeClient,
+    RevokeOwner,
     Withdraw,
     decode_result,
     encode_access,
@@ -66,6 +67,10 @@ class Administration:
     async def revoke(self, public_key: bytes) -> int:
         """Revoke a client permanently, and return the sequence number of the revocation. Raises PermissionDenied."""
         return _accepted(await self._execute(RevokeClient(public_key)))
+
+    async def revoke_owner(self, owner: str) -> int:
+        """Revoke all keys of an organisation, and return the sequence number of that. Raises PermissionDenied."""
+        return _accepted(await self._execute(RevokeOwner(owner)))
 
     async def mark(self) -> int:
         """Order a no-op and return its sequence number, which is above that of every acknowledged operation."""

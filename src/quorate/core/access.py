@@ -30,6 +30,7 @@ from quorate.messages.access import (
     RaiseStateFormat,
     Refused,
     RevokeClient,
+    active_grants,
     conflicts,
     decode_operation,
     decode_rows,
@@ -122,6 +123,22 @@ class AccessTable:
                 return Listed(tuple(self._rows[key] for key in sorted(self._rows) if key > after)[:LISTED_MAX])
             case _:
                 return Refused(NO_OPERATION)
+
+    def owned_by(self, owner: str) -> list[Grant]:
+        """The keys of an organisation that are not revoked, by name."""
+        return active_grants(self._rows.values(), owner)
+
+    def revoke_owner(self, owner: str, sequence_number: int) -> AccessResult:
+        """ACCESS-12: revoke all keys of an organisation. Doing it again changes nothing."""
+        keys = {grant.public_key for grant in self.owned_by(owner)}
+        if not keys:
+            last = max((row.revoked_at for row in self._rows.values() if row.grant.owner == owner), default=0)
+            return Accepted(last) if last else Refused("no key belongs to this organisation")
+        if self.administrators() <= keys:
+            return Refused("it has the last administrator: nobody could let a client in any more")
+        self._rows |= {key: replace(self._rows[key], revoked_at=sequence_number) for key in keys}
+        self._encoded = self._encode()
+        return Accepted(sequence_number)
 
     def revoke_conflicts(self, keys: Container[bytes], name: str | None, sequence_number: int) -> None:
         """ACCESS-8: revoke the ordinary clients that have one of these keys, or this name."""

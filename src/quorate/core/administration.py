@@ -37,6 +37,7 @@ from quorate.messages.access import (
     RequireApprovals,
     ResetTime,
     RevokeClient,
+    RevokeOwner,
     Withdraw,
     decode_operation,
     encode_access,
@@ -45,6 +46,7 @@ from quorate.messages.access import (
 from quorate.messages.approvals import DIGITS, subject_of_membership
 
 _KEYS_LOGGED: Final = 8
+_FIRST_FORMATS: Final[dict[type, int]] = {ResetTime: features.TIME_RESET, RevokeOwner: features.REVOKE_OWNER}
 
 
 class Tables(Protocol):
@@ -88,7 +90,7 @@ def administer(tables: Tables, client: bytes, operation: bytes, sequence_number:
         decoded = decode_operation(operation)
     except MalformedMessage as error:
         return Refused(str(error))
-    if isinstance(decoded, ResetTime) and tables.state_format < features.TIME_RESET:
+    if tables.state_format < _FIRST_FORMATS.get(type(decoded), 0):
         return Refused(NO_OPERATION)  # same result as on older replicas, which cannot decode it
     if tables.state_format < features.ORGANISATIONS and needs_organisations(decoded, operation):
         return Refused(NO_OPERATION)
@@ -191,6 +193,8 @@ def _apply(
             return _add_client(tables, grant, sequence_number, is_ordinary=is_ordinary)
         case AssignOwner(keys, owner):
             return tables.access.assign(keys, owner, sequence_number)
+        case RevokeOwner(owner):
+            return tables.access.revoke_owner(owner, sequence_number)
         case PermitAction():
             return tables.approvals.permit(operation, tables.time, sequence_number)
         case RevokeClient(key) if key in administrators and len(administrators) == policy.needed > 1:
@@ -258,6 +262,7 @@ _ACTIONS: Final[dict[type, str]] = {
     ResetTime: "reset-time",
     AssignOwner: "assign-owner",
     PermitAction: "permit-action",
+    RevokeOwner: "revoke-owner",
 }
 
 
@@ -276,8 +281,9 @@ def _subject_of(tables: Tables, operation: AccessOperation) -> str:
         case AddClient(grant):
             return f"{grant.name} {grant.public_key.hex()[:DIGITS]}" + (f" of {grant.owner}" if grant.owner else "")
         case AssignOwner(keys, owner):
-            more = f" and {len(keys) - _KEYS_LOGGED} more" if len(keys) > _KEYS_LOGGED else ""
-            return f"{owner}: {' '.join(key.hex()[:DIGITS] for key in keys[:_KEYS_LOGGED])}{more}"
+            return f"{owner}: {_abridged([key.hex()[:DIGITS] for key in keys])}"
+        case RevokeOwner(owner):
+            return f"{owner}: {_abridged([grant.name for grant in tables.access.owned_by(owner)])}"
         case PermitAction(key, action):
             return f"{key.hex()[:DIGITS]}: {action}"
         case RevokeClient(key):
@@ -295,3 +301,8 @@ def _subject_of(tables: Tables, operation: AccessOperation) -> str:
         case _:
             assert isinstance(operation, PermitVersion)
             return operation.version
+
+
+def _abridged(words: list[str]) -> str:
+    more = f" and {len(words) - _KEYS_LOGGED} more" if len(words) > _KEYS_LOGGED else ""
+    return " ".join(words[:_KEYS_LOGGED]) + more

@@ -77,6 +77,12 @@ def conflicts(rows: Iterable[AccessRow], keys: Container[bytes], name: str | Non
     return [row for row in ordinary if row.grant.public_key in keys or (row.grant.name == name and not row.revoked_at)]
 
 
+def active_grants(rows: Iterable[AccessRow], owner: str) -> list[Grant]:
+    """The keys of an organisation that are not revoked, by name."""
+    grants = (row.grant for row in rows if row.grant.owner == owner and not row.revoked_at)
+    return sorted(grants, key=lambda grant: grant.name)
+
+
 class AddClient(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=1):
     """Add a client."""
 
@@ -168,6 +174,12 @@ class PermitAction(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
     """The operation as the service names it, such as `FLUSHDB 0`."""
 
 
+class RevokeOwner(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=16):
+    """Revoke all keys that an organisation has when this takes effect. It needs format 6."""
+
+    owner: ClientName
+
+
 AccessOperation = (
     AddClient
     | RevokeClient
@@ -184,6 +196,7 @@ AccessOperation = (
     | ResetTime
     | AssignOwner
     | PermitAction
+    | RevokeOwner
 )
 AuditorOperation = ListClients | ListProposals | ListAudit | Mark
 NO_OPERATION: Final = "not an operation on the access table"

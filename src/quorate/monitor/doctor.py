@@ -11,6 +11,7 @@ from quorate.address import is_loopback
 from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.host.manual import MANUAL
+from quorate.messages.access import AccessRow, active_grants
 from quorate.messages.reasons import Code
 from quorate.messages.report import CHANGING_VIEW, JOINING, NORMAL
 from quorate.monitor import diagnosis, disks, suspects
@@ -73,6 +74,8 @@ class Evidence(NamedTuple):
     stuck_calls: Sequence[str] = ()
     proofs: suspects.Gathered = suspects.Gathered([], [])
     own_key: str = ""
+    clients: Sequence[AccessRow] | None = None
+    """The access table, if this client could read it."""
 
 
 class _Case:
@@ -264,6 +267,21 @@ def _governance(case: _Case) -> Trial:
     return Trial(True, _all("soon", diagnosis.weak_governance(configuration.settings, needs_approvals=needed > 1)))
 
 
+def _organisations(case: _Case) -> Trial:
+    """Name the keys of organisations without an administrator. One that never had any may be a tenant or an auditor."""
+    rows, findings = case.evidence.clients or (), []
+    for owner in sorted({row.grant.owner for row in rows if row.grant.owner and not row.revoked_at}):
+        grants = active_grants(rows, owner)
+        if not any(grant.is_administrator for grant in grants):
+            had_one = any(row.grant.is_administrator for row in rows if row.grant.owner == owner)
+            text = (
+                f"{owner} has no administrator, but valid keys ({', '.join(grant.name for grant in grants)}): "
+                f"if it has left, run `quorate client revoke DIR --owner {owner}`"
+            )
+            findings.append(Finding("soon" if had_one else "note", text))
+    return Trial(case.evidence.clients is not None, findings)
+
+
 def _certificates(case: _Case) -> Trial:
     if case.evidence.configuration.settings.transport != "tls":
         return Trial(True, [Finding("note", "there are none: links are authenticated, and not encrypted")])
@@ -325,6 +343,7 @@ QUESTIONS: Final[dict[str, tuple[str, Callable[[_Case], Trial]]]] = {
     "clocks": ("Do the clocks agree?", _clocks),
     "versions": ("Are settings and versions the same everywhere?", _sameness),
     "approvals": ("Are approvals and multi_party used together, if at all?", _governance),
+    "organisations": ("Are the keys of former organisations revoked?", _organisations),
     "certificates": ("Are certificates accepted, and do they last another month?", _certificates),
     "refusals": ("Do the replicas accept each other's messages?", _refusals),
     "answers": ("Do clients get the same answers from all replicas?", _answers),

@@ -17,6 +17,7 @@ from quorate.messages.access import (
     Grant,
     PermitAction,
     RevokeClient,
+    RevokeOwner,
     encode_access,
 )
 from quorate.messages.protocol import Request
@@ -43,6 +44,8 @@ def frame_of(
     """
     grant = Grant(key, f"client-{change.client}")
     operations: list[AccessOperation] = [RevokeClient(key) if change.is_revoked else AddClient(grant)]
+    if is_multi_party and change.is_revoked and index % 2:
+        operations = [AssignOwner((key,), "leaver"), RevokeOwner("leaver")]
     if is_multi_party:
         keys = key, authenticator.client_id
         operations += [AssignOwner(keys, f"member-{index}"), *(PermitAction(one, _ACTION) for one in keys)]

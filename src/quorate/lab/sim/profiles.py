@@ -243,7 +243,7 @@ PROFILES["disk-space"] = PROFILES["members"]._replace(
     purpose="as `members`, while the disk alarm comes and goes", space=True, needs_own_settings=False
 )
 PROFILES["organisations"] = PROFILES["access"]._replace(
-    purpose="as `access`, with multi_party: keys change their owners, and get permits",
+    purpose="as `access`, with multi_party: keys change their owners, get permits, and are revoked by owner",
     multi_party=True,
 )
 PROFILES["stuck"] = Profile(
