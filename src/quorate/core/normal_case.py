@@ -401,7 +401,11 @@ def prepared_certificate(core: Core, slot: Slot) -> tuple[bytes, ...]:
 
 def decide(core: Core, slot: Slot, digest: bytes) -> None:
     """Record and persist the final digest of a slot."""
-    require(slot.decided in (None, digest), f"one digest is decided for sequence number {slot.sequence_number}")
+    require(
+        slot.decided in (None, digest),
+        f"one digest is decided for sequence number {slot.sequence_number}, "
+        "unless more than f replicas lie or run on old copies of their folders",
+    )
     if slot.decided is None:
         slot.decided = digest
         core.persist(DecidedRecord(slot.sequence_number, digest))

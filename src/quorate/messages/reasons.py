@@ -16,6 +16,8 @@ class Code(StrEnum):
     """The peer's kernel has accepted the connection, so a process listens there, but that has not answered."""
     FRAME_TOO_LARGE = auto()
     OVERLOADED = auto()
+    DUPLICATE = auto()
+    """Two processes with one replica's key take each other's link."""
     OTHER_CLUSTER = auto()
     OTHER_CONFIGURATION = auto()
     OTHER_TRANSPORT = auto()

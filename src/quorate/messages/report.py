@@ -137,6 +137,7 @@ class Report(Struct, frozen=True, kw_only=True):
     disk_alarm: bool = False
     is_catching_up: bool = False
     backlog_bytes: Natural = 0
+    forgotten_checkpoint: Natural = 0
     # From the process.
     replica_count: Natural = 0
     address: str = ""
@@ -145,6 +146,8 @@ class Report(Struct, frozen=True, kw_only=True):
     uptime_seconds: _Seconds | None = None
     links: dict[str, str] = {}
     """Link state by peer: `CONNECTED`, or the failure."""
+    duplicates: list[Natural] = []
+    """The peers as which two processes are connecting."""
     client_links: Natural = 0
     full_clients: list[str] = []
     """Some of the clients that are at their limit of connections."""

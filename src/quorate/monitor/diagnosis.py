@@ -14,6 +14,8 @@ from typing import Any, Final, NamedTuple
 from quorate.config import SETTING_CLASSES, Settings
 from quorate.core.agreed_time import AHEAD_MAX
 from quorate.core.quorum import Quorums
+from quorate.host.manual import MANUAL
+from quorate.messages.report import NORMAL
 from quorate.monitor.answers import Replica
 from quorate.runtime.health.agreement import describe_cause, describe_disagreement, find_disagreement, name_replicas
 
@@ -49,6 +51,7 @@ class Terms(NamedTuple):
 def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
     """Derive problems and notes from the replicas' reports and settings."""
     problems = [*stalled(replicas, terms), *restless(replicas, terms.quorums), *disagreeing(replicas, terms)]
+    problems += old_copies(replicas, terms)
     notes: list[str] = []
     for name, text in differing_settings(replicas):
         (notes if SETTING_CLASSES.get(name) == "local" else problems).append(text)
@@ -90,6 +93,21 @@ def restless(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
             f"the view changed {changes} times within the last minute: the replicas do not come to agree, or their "
             "machines or links are too slow for view_change_timeout_ms"
         )
+
+
+def old_copies(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
+    """Report the replicas that have forgotten a checkpoint that they signed."""
+    if not (old := [replica.id for replica in replicas if replica.forgotten_checkpoint]):
+        return
+    intact = sum(replica.status == NORMAL and replica.id not in old for replica in replicas)
+    if intact < terms.quorums.quorum or stalled_seconds(replicas, terms) is not None:
+        remedy = f"keep all folders, and follow disaster recovery in {MANUAL}/operations/trouble.md if this lasts"
+    else:
+        remedy = "stop each in turn, run `quorate recover` on its folder, and start it"
+    yield (
+        f"an old copy of the folder, such as a snapshot, is in use at {name_replicas(old)}: it lacks a checkpoint "
+        f"that its replica has signed; {remedy}"
+    )
 
 
 def disagreeing(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:

@@ -208,7 +208,7 @@ def _disks(case: _Case) -> Trial:
         if any(replica.code_of(what) is Code.STORAGE_DAMAGED for what in replica.incidents)
     )
     findings = _all("now", [*refusing, *disks.hanging_disks(case.replicas), *disks.full_disks(case.replicas)])
-    findings += _all("now", disks.damaged_files(case.replicas))
+    findings += _all("now", [*disks.damaged_files(case.replicas), *diagnosis.old_copies(case.replicas, case.terms)])
     findings += _all("soon", [*disks.nearly_full_disks(case.replicas), *disks.slow_disks(case.replicas), *damaged])
     findings += _all("now", disks.disk_alarm(case.replicas)) + _all("soon", disks.oversized_volumes(case.replicas))
     findings += _disks_of_the_silent(case)

@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import permutations
 from typing import Final
 
+from quorate.host.manual import MANUAL
 from quorate.messages.reasons import CERTIFICATE_CODES, Code, Reason
 from quorate.messages.report import CONNECTED
 from quorate.monitor.answers import Replica
@@ -34,6 +35,9 @@ def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dic
         own, peer = one.id, other.id
         state = one.links.get(str(peer), CONNECTED)
         heard = (one.peers or {}).get(str(peer))
+        if peer in one.duplicates and own < peer:  # the higher id dials; this explains whatever the dialer has said
+            found[own, peer] = Reason(f"replica {own} says: two processes connect as replica {peer}", Code.DUPLICATE)
+            continue
         if state != CONNECTED:
             why = Reason(f"replica {own} says: {state[:_REASON_LETTERS_MAX]}", one.code_of(state))
         elif heard and own in intervals and peer in intervals and is_silent(heard.silent_seconds, intervals[peer]):
@@ -78,7 +82,14 @@ def can_form_quorums(group: Collection[int], dead: Collection[Pair], quorum: int
 
 def describe_links(dead: Mapping[Pair, Reason]) -> Iterator[str]:
     """Report each replica with dead links as a problem."""
-    for replica, pairs in culprits(dead):
+    contested = [pair for pair, why in dead.items() if why.code is Code.DUPLICATE]
+    for replica in sorted({dialer for _, dialer in contested}):
+        witnesses = name_replicas([listener for listener, dialer in contested if dialer == replica])
+        yield (
+            f"replica {replica} runs twice, according to {witnesses}: two processes with its key take each other's "
+            f"links. Stop the copy, such as a cloned machine, and see {MANUAL}/operations/trouble.md"
+        )
+    for replica, pairs in culprits(dead.keys() - contested):
         others = [end for pair in pairs for end in pair if end != replica]
         why = dead[pairs[0]]
         state, suspects = _explain(why.code)

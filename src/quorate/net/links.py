@@ -9,6 +9,8 @@ from __future__ import annotations
 import asyncio
 import os
 import random
+import time
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from errno import EADDRINUSE
@@ -70,6 +72,10 @@ _OTHER_ADDRESS_SECONDS: Final = 1.0
 status` waits only two seconds, and a member reached before is more likely restarting than moved."""
 _STEADY_SECONDS: Final = 1.0
 """Lifetime after which a link counts as successful, which resets the reconnection backoff."""
+_DUPLICATE_LINKS: Final = 3
+_DUPLICATE_SECONDS: Final = 10.0
+"""A replica whose open link is replaced so often in this time runs twice. A single process gives up an open link only
+after `LinkLimits.silence_seconds`, while two take it from each other with every reconnection."""
 _NOT_REACHED: Final = Reason("no answer yet")
 _LIMITS: Final = LinkLimits()
 Tell = Callable[[str, str], None]
@@ -173,6 +179,8 @@ class Listener:
         """Connections still in their handshake, oldest first."""
         self._links: dict[bytes, list[Link]] = {}
         """Each peer's open links, oldest first."""
+        self._replaced_at: dict[int, deque[float]] = {}
+        """When each replica's latest links were replaced."""
         self._is_closing = False
         self._emptied = asyncio.Event()
         self._buffer_check: asyncio.TimerHandle | None = None
@@ -184,6 +192,11 @@ class Listener:
             raise ConfigurationError("the listener is closed: listen again")
         port: int = self._server.sockets[0].getsockname()[1]
         return port
+
+    def duplicates(self) -> list[int]:
+        """Return the ids of the replicas as which two processes are connecting."""
+        since, replaced = time.monotonic() - _DUPLICATE_SECONDS, sorted(self._replaced_at.items())
+        return [replica for replica, times in replaced if len(times) == _DUPLICATE_LINKS and times[0] > since]
 
     async def start(self, host: str, port: int) -> None:
         """Begin to listen. Called by `listen`."""
@@ -275,6 +288,7 @@ class Listener:
         links = self._links.setdefault(peer.public_key, [])
         if links and peer.replica_id is not None:
             links.pop(0).close(REPLACED)
+            self._replaced_at.setdefault(peer.replica_id, deque(maxlen=_DUPLICATE_LINKS)).append(time.monotonic())
         links.append(link)
         _count(self.counters, LINKS_OPENED)
         self._opener.handler.link_opened(link)

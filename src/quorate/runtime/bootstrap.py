@@ -383,6 +383,7 @@ async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]
         for member in members[: folder.replica_id]
     ]
     assembly.inspector.watch(listener.counters, dict(enumerate(dialers)))
+    assembly.inspector.duplicates = listener.duplicates
     return identity, listener, dialers
 
 

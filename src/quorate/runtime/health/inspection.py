@@ -94,6 +94,7 @@ class Inspector:
         self._connections: Mapping[str, int] = {}
         self._dialers: Mapping[int, Dialer] = {}
         self.damaged_files: Callable[[], list[str]] = list
+        self.duplicates: Callable[[], list[int]] = list
         self._settings = settings_of(parts.folder.configuration)
 
     def watch(self, connections: Mapping[str, int], dialers: Mapping[int, Dialer]) -> None:
@@ -162,6 +163,7 @@ class Inspector:
             pid=os.getpid(),
             uptime_seconds=(clock.now() - self._started) / 1_000_000,
             links={str(other): self._link_state(other) for other in others},
+            duplicates=self.duplicates(),
             configuration_read_only=not may_save_configuration(folder.path),
             damaged_files=self.damaged_files()[:_NAMES_MAX],
             dropped_frames=driver.dropped_frames,
