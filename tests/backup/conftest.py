@@ -7,8 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from quorate.backup.history import collection
 from quorate.folders.folder import ClusterFolder
 from support.backups import Made, make_backup, make_cluster
+from support.core.history import Shop
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -35,3 +37,12 @@ def file(made: Made, tmp_path: Path) -> Path:
     path = tmp_path / "shop.backup"
     path.write_bytes(made.data)
     return path
+
+
+@pytest.fixture
+def shop(tmp_path, monkeypatch):
+    """A counter with history, whose folder has a first full backup."""
+    monkeypatch.setattr(collection, "PAUSE_SECONDS", 0)
+    shop = Shop(tmp_path)
+    shop.back_up()
+    return shop

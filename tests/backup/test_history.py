@@ -2,49 +2,30 @@
 
 import asyncio
 import io
-import json
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 from msgspec import msgpack
 from msgspec.structs import replace
 
-from quorate.backup.history import collection
 from quorate.backup.history.archive import Archive, anchor_for
 from quorate.backup.history.debugging import debug
 from quorate.backup.history.playback import Playback
+from quorate.backup.rotation import files_in
 from quorate.core.guard import Skipping
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import load_replica
+from quorate.messages.access import RevokeClient
 from quorate.messages.history import HISTORY, Interval
 from quorate.redis.text import format_command
-from quorate.runtime.disk.durability import find
 from quorate.services.counter import CounterService
 from support.core.history import Shop
 
 
-@pytest.fixture
-def shop(tmp_path, monkeypatch):
-    monkeypatch.setattr(collection, "PAUSE_SECONDS", 0)
-    shop = Shop(tmp_path)
-    shop.back_up()
-    return shop
-
-
 def results(entries):
     return [entry["result"] for entry in entries]
-
-
-def spans(shop, code=0):
-    return [(one["first"], one["last"]) for one in json.loads(shop.run("verify", "--json", code=code).stdout)["spans"]]
-
-
-def restored_total(shop, name, *options):
-    shop.run("restore", past := shop.folder.with_name(name), *options)
-    found = find(load_replica(past / "replica-0"))
-    found.keeper.close()
-    return int(found.service.execute(b"get", Context(b"", 0, b"", 0)))
 
 
 def test_every_position_is_restored_by_number_and_by_time(shop):
@@ -57,10 +38,10 @@ def test_every_position_is_restored_by_number_and_by_time(shop):
     assert len(entries) == 6
     for count, entry in enumerate(entries):
         for field in ("position", "time"):
-            assert restored_total(shop, f"{field}{count}", "--before", entry[field]) == count
-    assert restored_total(shop, "end") == 6
-    assert restored_total(shop, "live", "--before", entries[1]["position"], "--live") == 1
-    assert restored_total(shop, "live", "--before", entries[2]["position"], "--replace") == 2
+            assert shop.restored_total(f"{field}{count}", "--before", entry[field]) == count
+    assert shop.restored_total("end") == 6
+    assert shop.restored_total("live", "--before", entries[1]["position"], "--live") == 1
+    assert shop.restored_total("live", "--before", entries[2]["position"], "--replace") == 2
     frozen = [
         load_replica(shop.folder.with_name(one) / "replica-0").settings.frozen_at for one in ("time1", "end", "live")
     ]
@@ -80,6 +61,12 @@ def test_history_filters_and_resumes(shop):
     assert shop.history("--until", entries[2]["time"]) == entries[:2]
     assert shop.history("--grep", "ADD 2", "--client", "client-1") == [entries[1]]
     assert shop.history("--client", "client-0") == []
+
+
+def test_history_names_the_client_that_is_revoked(shop):
+    shop.administer(RevokeClient(key := shop.group.clients[1].client_id))
+    shop.back_up()
+    assert [one["operation"] for one in shop.history()] == [f"RevokeClient(public_key=<client-1 {key.hex()[:16]}>)"]
 
 
 def test_history_says_that_nothing_matches_and_which_clients_occur(shop):
@@ -164,7 +151,7 @@ def test_backup_3_a_skipped_batch_or_dropped_operation_stays_out(shop, skip, fai
     shop.send(b"add 1")
     shop.back_up()
     assert [one["failed"] for one in shop.history()] == failed
-    assert restored_total(shop, "past") == total
+    assert shop.restored_total("past") == total
 
 
 def test_the_debugger_runs_a_dropped_operation(shop):
@@ -188,7 +175,7 @@ def test_a_gap_is_reported_and_followed_by_a_full_backup(shop, lost, code):
     assert shop.back_up(code=code)["file"].endswith(".backup" if code else ".increment")
     shop.send(b"add 1")
     shop.back_up()
-    assert len(spans(shop)) == (2 if code else 1)
+    assert len(shop.spans()) == (2 if code else 1)
     assert results(shop.history(code=code)) == list("5" if code else "12345")
 
 
@@ -196,10 +183,10 @@ def test_increments_are_removed_with_their_base(shop):
     shop.back_up()
     second = shop.back_up("--keep", "2")["sequence_number"]
     last = shop.back_up("--incremental", "--keep", "1")["sequence_number"]
-    assert spans(shop) == [(4, last)]
+    assert shop.spans() == [(4, last)]
     last = shop.back_up("--keep", "2")["sequence_number"]
-    assert spans(shop) == [(second, last)]
-    assert [Path(shop.back_up("--keep", "1")["file"])] == list(shop.folder.iterdir())
+    assert shop.spans() == [(second, last)]
+    assert [Path(shop.back_up("--keep", "1")["file"])] == files_in(shop.folder)
 
 
 def test_repeated_gaps_displace_no_old_backup(shop):
@@ -213,19 +200,21 @@ def test_repeated_gaps_displace_no_old_backup(shop):
     shop.back_up("--keep", "2")
     after_gap()
     shop.back_up()
-    old = set(shop.folder.iterdir())
+    old = set(files_in(shop.folder))
     for _ in range(3):
-        assert {*old, after_gap()} == set(shop.folder.iterdir())
-    assert restored_total(shop, "past") == 16
+        assert {*old, after_gap()} == set(files_in(shop.folder))
+    assert shop.restored_total("past") == 16
     regular = {Path(shop.back_up("--keep", "2")["file"]) for _ in range(2)}
     assert set(shop.folder.glob("*.backup")) == regular
 
 
-def test_a_full_backup_is_made_when_it_is_due(shop, monkeypatch):
-    for age, suffix in ((50, ".increment"), (70, ".backup")):
-        monkeypatch.setattr("time.time", lambda age=age: shop.group.wall / 1e6 + age)
-        assert shop.back_up("--incremental", "--full-after", "60")["file"].endswith(suffix)
-    assert len(spans(shop)) == 1
+@pytest.mark.parametrize(("hours", "suffix"), [(-1, ".increment"), (-3, ".backup"), (3, ".backup")])
+def test_a_full_backup_is_made_when_it_is_due_or_the_last_is_from_the_future(shop, hours, suffix):
+    (base,) = files_in(shop.folder)
+    made = datetime.now(UTC) + timedelta(hours=hours)
+    base.rename(base.with_name(f"{base.name.rpartition('-')[0]}-{made:%Y%m%dT%H%M%SZ}.backup"))
+    assert shop.back_up("--incremental", "--full-after", "7200")["file"].endswith(suffix)
+    assert len(shop.spans()) == 1
 
 
 @pytest.mark.parametrize(
@@ -237,20 +226,21 @@ def test_a_damaged_file_is_refused_and_the_rest_stays_usable(shop, tmp_path, dam
     number = shop.send(b"add 2")
     path = Path(shop.back_up()["file"])
     path.write_bytes(damage(path.read_bytes()))
-    assert spans(shop, code=1) == [(4, good)]
+    assert shop.spans(code=1) == [(4, good)]
     for words in (("history",), ("restore", tmp_path / "past"), ("restore", tmp_path / "past", "--before", number + 1)):
         refusal = shop.run(*words, code=1)
         assert path.name in refusal.stderr
         assert f"to {good} " in refusal.stderr
         assert "add 3" not in refusal.stdout
-    assert restored_total(shop, "past", "--before", number) == 1
+    assert shop.restored_total("past", "--before", number) == 1
     assert path.name in shop.back_up(code=8)["gap"]
 
 
 def test_the_files_of_another_cluster_are_refused(shop, cluster):
     shop.back_up()
     shop.keys = cluster.path
-    assert shop.run("verify", code=1).stdout.count("it is of the cluster") == 2
+    for words in (("verify",), ("history",), ("restore", shop.folder.with_name("past"))):
+        assert "has no backup of the cluster" in shop.run(*words, code=1).stderr
 
 
 def test_no_result_is_shown_or_restored_if_the_replay_differs(shop, tmp_path, monkeypatch):

@@ -5,18 +5,19 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from click.testing import CliRunner
 
-from quorate.backup.rotation import path_after_gap, rotating
+from quorate.backup.rotation import files_in, path_after_gap, remove_expired, rotating
 from quorate.cli.main import cli
-from quorate.errors import BackupRefused, ConfigurationError
+from quorate.errors import ConfigurationError
 from quorate.folders.member_folders import save_configuration
 from support.deadlines import scaled
 
 CLUSTER = "a" * 32
 
 
-def add(folder, keep, cluster=CLUSTER):
-    with rotating(folder, cluster, keep) as (path, _):
+def add(folder, keep, cluster=CLUSTER, unusable=()):
+    with rotating(folder, cluster) as path:
         path.touch(exist_ok=False)
+        remove_expired(files := files_in(folder, cluster), set(files) - set(unusable), keep)
     return path
 
 
@@ -46,19 +47,19 @@ def test_regular_backups_continue_during_gaps(tmp_path, day, period, is_extra):
 
 def test_a_client_can_save_a_new_configuration_in_the_folder_of_its_backup(cluster_folder):
     folder, configuration = cluster_folder.client(), cluster_folder.configuration
-    with ThreadPoolExecutor() as pool, rotating(folder, CLUSTER, 1):
+    with ThreadPoolExecutor() as pool, rotating(folder, CLUSTER):
         assert pool.submit(save_configuration, folder, configuration).exception(scaled(20)) is None
 
 
-def test_a_failed_backup_removes_nothing(tmp_path):
-    old = add(tmp_path, 1)
-    with pytest.raises(BackupRefused), rotating(tmp_path, CLUSTER, 1):
-        raise BackupRefused
-    assert list(tmp_path.iterdir()) == [old]
+def test_an_unusable_backup_displaces_none(tmp_path):
+    intact, damaged = add(tmp_path, 2), add(tmp_path, 2)
+    third = add(tmp_path, 2, unusable=[damaged])
+    assert set(tmp_path.iterdir()) == {intact, damaged, third}
+    assert {third, add(tmp_path, 2, unusable=[damaged])} == set(tmp_path.iterdir())
 
 
 def test_a_folder_in_use_and_a_file_are_refused(tmp_path):
-    with rotating(tmp_path, CLUSTER, 1), pytest.raises(ConfigurationError, match="another backup"):
+    with rotating(tmp_path, CLUSTER), pytest.raises(ConfigurationError, match="another backup"):
         add(tmp_path, 1)
     with pytest.raises(ConfigurationError, match="name a folder"):
         add(add(tmp_path, 1), 1)

@@ -98,7 +98,8 @@ def test_classes_whose_version_changed_after_the_last_checkpoint(
 def test_a_backup_without_the_source_of_its_classes(start_cluster: Any, helpers: Any) -> None:
     """It is refused until its version is found, or the present file is adopted."""
     keys = ("--fingerprint", fingerprint_of("bank"))
-    assert "WARNING: it lacks version" in quorate(helpers, "verify", "bank.backup", *keys)
+    verified = helpers.quorate("verify", "bank.backup", *keys)
+    assert (verified.returncode, "intact" in verified.stdout, "lacks version" in verified.stderr) == (1, True, True)
     restore(helpers, "bank.backup", *keys)
     shutil.rmtree("bank.versions")
     refused = helpers.quorate("restore", "bank.backup", "new", *keys)

@@ -202,6 +202,40 @@ def test_the_way_out_keeps_all_data_and_needs_more_than_f_members(members, absen
     assert members.run("riga", "quorate invoke shop -- INCR orders").strip() == "4"
 
 
+@pytest.mark.timeout(600)
+def test_a_cluster_that_has_lost_its_disks_recovers_from_each_members_own_increments(members):
+    def write_and_collect(*names):
+        members.run("oslo", "quorate invoke admin --timeout 60 -- INCR orders")
+        for name in names:
+            members.run(name, "quorate backup admin backups --incremental")
+
+    members.follow("Founding", without=" --tls")
+    for name, code in (("bern", 5), ("lima", 5), ("riga", 0)):
+        members.run(name, "quorate settings admin history_bytes=100000000 checkpoint_interval=16 --timeout 60", code)
+    write_and_collect("oslo", "riga")
+    write_and_collect("oslo")
+    write_and_collect("riga")  # so its only increment has the end of oslo's folder in the middle
+    members.kill()
+    for name in NAMES:
+        members.run(name, "rm -r replica/storage")
+
+    admins = "--admin ../public/oslo --admin ../public/riga --approvals 2"
+    members.run("oslo", f"quorate found oslo riga bern lima {admins} --backup backups --keys replica --out next.toml")
+    endorse = "quorate endorse replica next.toml --backup backups"
+    assert "--accept-loss" in members.run("oslo", endorse, code=2)
+    members.run("oslo", f"{endorse} --accept-loss && cp next.toml ../public/once.toml")
+    members.run("riga", f"cp ../public/once.toml next.toml && {endorse} --accept-loss && cp next.toml ../public")
+    members.run("oslo", "cp -r backups ../public && chmod -R a+rX ../public/backups")
+    for name in NAMES:
+        folder = "backups" if name == "riga" else "../public/backups"
+        members.run(name, f"quorate restore {folder} replica --cluster ../public/next.toml")
+        members.replicas[name, "replica"] = members.start(name, "exec quorate replica replica", subprocess.DEVNULL)
+    members.run("oslo", "quorate join admin ../public/next.toml")
+    assert members.run("oslo", "quorate invoke admin --timeout 60 -- INCR orders").strip() == "3"
+    members.run("oslo", "quorate backup admin backups --incremental", code=8)
+    members.run("oslo", "quorate backup admin backups --incremental && quorate verify backups --keys admin")
+
+
 def go_back_to_the_early_backup(members):
     """It is of the cluster before the first way out, whose members were others."""
     members.kill()

@@ -82,6 +82,7 @@ def test_a_flushall_is_undone_and_nothing_expires_in_the_copy(begin, helpers):
     quorate("invoke shop FLUSHALL")
     quorate("invoke shop SET afterwards 3")
     start_copy_before("FLUSHALL", helpers, "time")
+    assert "'checkpoint_interval': 24, " in found("reply_bytes_max")[0]["operation"]
     left = int(quorate("invoke past PTTL late"))
     quorate("invoke past SET unrelated 4")
     assert left - int(quorate("invoke past PTTL late")) in (0, 1)  # a batch takes one microsecond

@@ -12,7 +12,8 @@ from pathlib import Path
 from fuzz.backups import MESSAGE_MAX, edited
 from fuzz.source import Source
 from quorate.backup.file import TRAILER_BYTES
-from quorate.backup.history.archive import anchor_for, read_part
+from quorate.backup.history.archive import anchor_for
+from quorate.backup.history.parts import read_part
 from quorate.backup.verification import Anchor
 from quorate.errors import BackupRefused, ConfigurationError
 from support.core.history import Shop

@@ -209,6 +209,8 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "backup": {
         *CORE_PORTS,
         "access",
+        "administration",
+        "agreed_time",
         "approvals",
         "checkpoints",
         "context",
@@ -351,7 +353,7 @@ def test_the_laboratory_is_no_part_of_production() -> None:
 def test_commands_connect_through_one_function() -> None:
     """`admin.connecting.connect` has no default timeout, so no command can ignore its `--timeout`."""
     for path in FILES:
-        if part_of(path) in ("cli", "admin") and name_of(path) not in ("admin/connecting.py", "admin/backups.py"):
+        if part_of(path) in ("cli", "admin") and name_of(path) != "admin/connecting.py":
             imported = (node for node in nodes_of(path) if isinstance(node, ast.ImportFrom))
             names = {f"{node.module}.{alias.name}" for node in imported for alias in node.names}
             names |= {ast.unparse(node) for node in nodes_of(path) if isinstance(node, ast.Attribute)}

@@ -99,7 +99,6 @@ def upgrade_a_class() -> None:
     for n in REPLICAS:
         on(n, block(DEPLOY, "quorate stage"))
     on(ADMIN, line("guide/migrations", "quorate upgrade").replace("bank-data", "shop"))
-    on(ADMIN, f"scp -rp node0:{REPLICA}/versions {BACKUP_CLIENT} && chown -R quorate-backup: {BACKUP_CLIENT}")
     workload.call_new_method()
 
 

@@ -4,63 +4,86 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import time
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from pathlib import Path
-from typing import BinaryIO, Final, TypeVar
+from typing import BinaryIO, Final, NamedTuple, TypeVar
 
-from msgspec.structs import replace
-
+from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
+from quorate.admin.standing import in_time
+from quorate.admin.versions import pin_version
 from quorate.auth.keyfile import PassphraseSource
 from quorate.auth.keys import KeyPair
-from quorate.backup.classes import has_versions, sources_of
+from quorate.backup.classes import UNKNOWN_VERSION, has_versions, sources_of
+from quorate.backup.fetching import Fetcher
 from quorate.backup.file import BackupReader
-from quorate.backup.history.archive import Part, read_part
-from quorate.backup.history.collection import Collector, Gap
-from quorate.backup.live import NONCE_BITS, PAUSE_SECONDS, LiveBackup, Result, Tell
+from quorate.backup.history.archive import Span
+from quorate.backup.history.collection import Collector
+from quorate.backup.live import NONCE_BITS, PAUSE_SECONDS, LiveBackup, Progress, Result, Tell
 from quorate.backup.place import put_in_place
-from quorate.backup.rotation import FULL, INCREMENT, files_in
+from quorate.backup.rotation import INCREMENT
 from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in
-from quorate.backup.verification import Anchor
-from quorate.client.aio import AsyncClient, connect
-from quorate.errors import BackupRefused, ConfigurationError
+from quorate.backup.verification import Anchor, Summary, verify
+from quorate.client.aio import AsyncClient
+from quorate.errors import ConfigurationError
 from quorate.folders.folder import client_folder_of
-from quorate.monitor.survey import class_version_of
+from quorate.monitor.survey import class_versions_of
+from quorate.objects.code.archive import file_name
 
 _VERSION_SECONDS: Final = 2.0
 _Made = TypeVar("_Made")
-_Beside = tuple[Supplement, KeyPair] | None
+_Beside = tuple[Supplement, KeyPair]
+
+
+class FullBackup(NamedTuple):
+    """A full backup that was written and read back."""
+
+    result: Result
+    summary: Summary
+    header: BackupReader
 
 
 class Backups:
     """One run of `quorate backup`, as the administrator or auditor in *directory*."""
 
     def __init__(self, directory: Path, passphrase_of: PassphraseSource, tell: Tell, timeout: float) -> None:
-        self._directory, self._tell, self._timeout = directory, tell, timeout
+        self._directory, self._timeout = directory, timeout
+        self.tell: Final = tell
         self._key_pair, configuration = load_requester(directory, passphrase_of)
         self.anchor: Final = Anchor(configuration, f"the public keys in {directory}", directory)
         self._nonce = secrets.randbits(NONCE_BITS)  # shared, or one step would wait for another's turn to expire
-        self.liars: list[int] = []
-        """The replicas that sent invalid batches."""
-        self.gap: str | None = None
-        """Why the folder's history could not be continued."""
+        self._sources: dict[str, bytes] = {}
+        """The files of the class versions that were found so far, by name."""
+        self.liars: Final[set[int]] = set()
+        """The replicas that sent invalid data."""
 
-    def full(self, out: BinaryIO, stable: bool) -> Result:
-        """Write a full backup."""
+    def add_sources(self, sources: Iterable[bytes]) -> None:
+        """Put these files of class versions into the backups."""
+        self._sources |= {file_name(source): source for source in sources}
+
+    def full(self, out: BinaryIO, name: Path, stable: bool) -> FullBackup:
+        """Write a full backup, and verify it."""
 
         def make(client: AsyncClient, beside: _Beside) -> Awaitable[Result]:
-            return LiveBackup(client, self._tell, self._timeout, beside, self._nonce).run(out, stable)
+            return LiveBackup(client, self.tell, self._timeout, beside, self._nonce).run(out, stable)
 
-        return asyncio.run(self._run(out, make))
+        def attempt() -> FullBackup:
+            result = asyncio.run(self._run(out, make))
+            self.liars.update(result.liars)
+            out.seek(0)
+            reader = BackupReader(out, str(name))
+            return FullBackup(result, verify(reader, self.anchor, lambda path, leaf: None, lambda at: None), reader)
+
+        lacking = (made := attempt()).summary.lacking_versions
+        return attempt() if lacking and not stable and self.obtain(lacking) else made
 
     def require_history(self) -> None:
         """Raise ConfigurationError unless the replicas keep their batches."""
 
         async def is_kept() -> bool:
-            async with connect(self._directory) as client:
-                return await Collector(client, self._tell, self._timeout).is_history_kept()
+            async with connect(self._directory, self._timeout) as client:
+                return await Collector(client, self.tell, self._timeout).is_history_kept()
 
         if not asyncio.run(is_kept()):
             raise ConfigurationError(
@@ -68,49 +91,59 @@ class Backups:
                 'It needs a durability other than "memory"'
             )
 
-    def increment(self, path: Path, full_after: float | None = None, end: BackupReader | None = None) -> Part | None:
-        """Continue the folder of *path* up to the new backup *end*, or else up to now. Returns None after a `gap`, and
-        if the folder has no full backup, or none younger than *full_after* seconds."""
-        files = files_in(path.parent, self.anchor.configuration.cluster_id)
-        if not (bases := [file for file in files if file.suffix == FULL]):
-            return None
-        try:
-            base = read_part(bases[-1], self.anchor)[1]
-            last, reader = read_part(files[-1], self.anchor, None if files[-1] in bases else lambda share: None)
-        except (BackupRefused, ConfigurationError) as error:
-            self.gap = str(error)
-            return None
-        if end is not None and not reader.configuration.settings.history_bytes:
-            return None  # history begins with this backup
-        if full_after is not None and time.time() - base.tables.time / 1e6 >= full_after:
-            return None
+    def increment(self, path: Path, span: Span, end: BackupReader | None = None) -> None:
+        """Continue *span* up to the new backup *end*, or else up to now. Raises Gap."""
 
         def make(client: AsyncClient, beside: _Beside) -> Awaitable[list[int]]:
-            collector = Collector(client, self._tell, self._timeout, beside, self._nonce)
-            return collector.collect(out, last.end, self._key_pair, end)
+            collector = Collector(client, self.tell, self._timeout, beside, self._nonce)
+            return collector.collect(out, span[-1].end, self._key_pair, end)
 
-        try:
-            with put_in_place(path.with_suffix(INCREMENT), may_replace=False) as out:
-                self.liars = asyncio.run(self._run(out, make, base.supplement.sources))
-        except Gap as error:
-            self.gap = str(error)
-            return None
-        return read_part(path.with_suffix(INCREMENT), self.anchor, lambda share: None)[0]
+        archived = {version for part in span for version in part.sources}
+        with put_in_place(path.with_suffix(INCREMENT), may_replace=False) as out:
+            self.liars.update(asyncio.run(self._run(out, make, archived)))
+
+    def obtain(self, lacking: Collection[str]) -> bool:
+        """Try to get versions that a new file lacks, as after an upgrade during the backup. Return whether another
+        attempt can do better."""
+
+        async def obtain() -> bool:
+            async with connect(self._directory, self._timeout) as client:
+                if UNKNOWN_VERSION not in lacking:
+                    return await self._fetch(client, lacking)
+                await in_time(pin_version(client), self._timeout)
+                return True
+
+        return asyncio.run(obtain())
+
+    async def _fetch(self, client: AsyncClient, versions: Iterable[str]) -> bool:
+        """Fetch the class versions that are not here yet. Return whether any came."""
+        known = len(self._sources)
+        for version in versions:
+            if f"{version}.py" not in self._sources:
+                self.tell(Progress(f"fetching version {version} of the classes", 0, 0))
+                self.add_sources(await Fetcher(client, self._nonce).sources(version))
+        return len(self._sources) > known
+
+    async def _supplement(self, client: AsyncClient, archived: Collection[str]) -> Supplement:
+        configuration, own = self.anchor.configuration, client_folder_of(self._directory).resolve()
+        first_version = None  # the state names no version before the first call
+        if has_versions(configuration.service):
+            first_version, stored = await class_versions_of(client, _VERSION_SECONDS)
+            await self._fetch(client, (version for version in stored if version not in archived))
+            # Replicas of 0.5 serve no sources, so this machine's files fill in.
+            members = [own, *(own.parent / configuration.name_of(one) for one in range(configuration.replica_count))]
+            self._sources = {file_name(one): one for one in sources_of(configuration.service, members)} | self._sources
+        sources = sorted(source for name, source in self._sources.items() if Path(name).stem not in archived)
+        return Supplement(None, tuple(sources), first_version, authorities_in(own, configuration))
 
     async def _run(
-        self, out: BinaryIO, make: Callable[[AsyncClient, _Beside], Awaitable[_Made]], archived: Collection[bytes] = ()
+        self, out: BinaryIO, make: Callable[[AsyncClient, _Beside], Awaitable[_Made]], archived: Collection[str] = ()
     ) -> _Made:
-        configuration, own = self.anchor.configuration, client_folder_of(self._directory).resolve()
-        members = [own, *(own.parent / configuration.name_of(one) for one in range(configuration.replica_count))]
-        supplement = Supplement(
-            sources=tuple(source for source in sources_of(configuration.service, members) if source not in archived),
-            authorities=authorities_in(own, configuration),
-        )
-        async with connect(self._directory) as client:
-            if has_versions(configuration.service):  # the state names no version before the first call
-                supplement = replace(supplement, first_version=await class_version_of(client, _VERSION_SECONDS))
-            beside = None if supplement == Supplement() else (supplement, self._key_pair)
+        async with connect(self._directory, self._timeout) as client:
+            beside = await self._supplement(client, archived), self._key_pair
             while True:  # after a change of members or settings, other signatures vouch for checkpoints
+                out.seek(0)
+                out.truncate()
                 known = client.configuration
                 making = asyncio.ensure_future(make(client, beside))
                 while not making.done() and client.configuration is known:
@@ -119,5 +152,3 @@ class Backups:
                     return making.result()
                 making.cancel()
                 await asyncio.gather(making, return_exceptions=True)
-                out.seek(0)
-                out.truncate()

@@ -14,8 +14,8 @@ from quorate.auth.chain import follow
 from quorate.auth.files import replace_file
 from quorate.backup.certificate import fingerprint
 from quorate.backup.differences import other_results
-from quorate.backup.refounding import First, first_checkpoint, refuse_loss, refuse_other_state, restore_own
-from quorate.backup.verification import anchor_of, open_backup, vouches_for
+from quorate.backup.refounding import First, first_checkpoint, read_header, refuse_loss, refuse_other_state, restore_own
+from quorate.backup.verification import anchor_of, configuration_at, vouches_for
 from quorate.client.changes import named_replicas
 from quorate.config import Beginning, ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
@@ -73,15 +73,16 @@ def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
 def begin_with_backup(new: ClusterConfiguration, origin: Origin, near: Path, ui: UI) -> ClusterConfiguration:
     """Return *new* as a successor of the backup's cluster, with the backup's state as its first checkpoint."""
     assert origin.backup is not None
+    assert origin.keys is not None
     if new.settings.durability == "memory":
         raise ConfigurationError("a restored cluster keeps its state on disk: add --set durability=sync")
-    with open_backup(origin.backup) as reader, ui.progress("reading", reader.size) as tell:
-        anchor, now = anchor_of(reader, origin.keys, None), time.time_ns() // 1000
-        source = fingerprint(reader.configuration)
-        beginning = Beginning(0, source, now, source, origin.certified, origin.skip, origin.adopt)
-        new = replace(new, cluster_id=anchor.configuration.cluster_id, restored=True, beginning=beginning)
-        with first_checkpoint(reader, anchor, new, near, tell) as first:
-            beginning = replace(beginning, sequence_number=first.state.sequence_number, digest=first.digest.hex())
+    header = read_header(origin.backup, configuration_at(origin.keys).cluster_id)
+    anchor, now = anchor_of(header, origin.keys, None), time.time_ns() // 1000
+    source = fingerprint(header.configuration)
+    beginning = Beginning(0, source, now, source, origin.certified, origin.skip, origin.adopt)
+    new = replace(new, cluster_id=anchor.configuration.cluster_id, restored=True, beginning=beginning)
+    with ui.progress("reading", 1) as report, first_checkpoint(origin.backup, anchor, new, near, report) as first:
+        beginning = replace(beginning, sequence_number=first.state.sequence_number, digest=first.digest.hex())
     if first.summary.may_be_missing is not None:
         ui.tell(f"WARNING: {first.summary.may_be_missing}")
     if first.different:
@@ -113,23 +114,23 @@ def endorse(
     beginning, stopped = _beginning_of(successor, file), load_replica(folder, ui.passphrase)
     if abs(time.time_ns() // 1000 - beginning.time) > _DAYS_MAX * _DAY:
         raise ConfigurationError(f"{file} was not written within {_DAYS_MAX} days of now: run `quorate found` again")
-    with open_backup(own.backup) as reader:
-        old = follow(stopped.configuration, reader.configuration.chain)  # this replica may have missed the last changes
-        replica = stopped._replace(configuration=old)
-        if not replica.is_member or old.domain() == successor.domain():
-            raise ConfigurationError(f"{folder} is not a replica of the old cluster, so it cannot endorse")
-        founding.refuse_former_replicas(old, successor.replicas, reader.configuration.replicas)
-        for member in successor.replicas:
-            warn_of_other_address(old, member, str(file), ui)
-        with (
-            hold_folder(folder),
-            ui.progress("reading", reader.size) as tell,
-            first_checkpoint(reader, anchor_of(reader, own.keys or folder, None), successor, folder, tell) as first,
-        ):
-            refuse_other_state(first, beginning, reader.name)
-            if not own.accept_loss:
-                refuse_loss(first, beginning, stopped, reader.name)
-            successor = founding.endorse(replica, successor)
+    header = read_header(own.backup, stopped.configuration.cluster_id)
+    old = follow(stopped.configuration, header.configuration.chain)  # this replica may have missed the last changes
+    replica = stopped._replace(configuration=old)
+    if not replica.is_member or old.domain() == successor.domain():
+        raise ConfigurationError(f"{folder} is not a replica of the old cluster, so it cannot endorse")
+    founding.refuse_former_replicas(old, successor.replicas, header.configuration.replicas)
+    for member in successor.replicas:
+        warn_of_other_address(old, member, str(file), ui)
+    with (
+        hold_folder(folder),
+        ui.progress("reading", 1) as report,
+        first_checkpoint(own.backup, anchor_of(header, own.keys or folder, None), successor, folder, report) as first,
+    ):
+        refuse_other_state(first, beginning, str(own.backup))
+        if not own.accept_loss:
+            refuse_loss(first, beginning, stopped, str(own.backup), header.description.sequence_number)
+        successor = founding.endorse(replica, successor)
     replace_file(file, render_configuration(successor), 0o644)
     return successor, founding.endorsers(old, successor), founding.endorsements_needed(old)
 
@@ -149,17 +150,15 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
     old = load_configuration(folder) if (folder / CLUSTER_FILE).exists() else None
     if old is not None and old.domain() == new.domain():
         raise ConfigurationError(f"{folder} is restored already: start it. Restoring it again would erase its votes")
-    with hold_folder(folder), open_backup(backup) as reader:
+    with hold_folder(folder):
+        reader = read_header(backup, new.cluster_id, beginning.source)
         # If this folder does not know the backup's members, the endorsers vouch for them.
         knows_them = old is not None and vouches_for(old, reader.configuration)
         anchor = anchor_of(reader, folder if knows_them else None, beginning.source)
         founding.refuse_unless_successor(follow(old or anchor.configuration, reader.configuration.chain), new, file)
         try:
-            with (
-                ui.progress("restoring", reader.size) as tell,
-                first_checkpoint(reader, anchor, new, folder, tell) as first,
-            ):
-                refuse_other_state(first, beginning, reader.name)
+            with ui.progress("restoring", 1) as report, first_checkpoint(backup, anchor, new, folder, report) as first:
+                refuse_other_state(first, beginning, str(backup))
                 restore_own(replica, first)
             founding.certify_self(folder, key_pair, new, replica.member.name)
             founding.install(folder, founding.with_present_addresses(new, present))

@@ -3,20 +3,26 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from importlib import invalidate_caches
 from pathlib import Path as FilePath
+from typing import Final
 
 import msgspec
 
+from quorate.config import ClusterConfiguration
+from quorate.core.log import OpenBatch
 from quorate.core.ports import Context
-from quorate.errors import ConfigurationError, NotReady
+from quorate.core.tables import TablesSnapshot
+from quorate.errors import BackupRefused, ConfigurationError, NotReady
+from quorate.messages.access import decode_rows
 from quorate.messages.tree import Path
 from quorate.objects.calls import Call, Raised, decode_answer, encode_plain
 from quorate.objects.classes import SWITCH
 from quorate.objects.code.archive import (
     IMPORTS,
+    IMPORTS_END,
     VERSIONS_FOLDER,
     Archive,
     file_name,
@@ -27,10 +33,15 @@ from quorate.objects.code.archive import (
     write_sources,
 )
 from quorate.objects.code.sources import is_whole, root_of, split, whole_source
+from quorate.objects.evolution.migrations import CATALOGUE
 from quorate.service_import import search_current_folder
 from quorate.services.loading import has_versions as has_versions
 from quorate.services.loading import source_of
 from quorate.services.objects import VERSION_KEY, ObjectsService
+from quorate.services.upgrades import versions_named_in
+
+UNKNOWN_VERSION: Final = "unknown"
+"""Stands for the first version of a cluster that has executed no call yet, if a backup does not name it."""
 
 
 def module_of(service: str) -> FilePath | None:
@@ -76,13 +87,37 @@ def keep_in(replica: FilePath, sources: Iterable[bytes]) -> None:
         raise ConfigurationError(f"{replica / VERSIONS_FOLDER} cannot be written: {error.strerror}") from error
 
 
-def version_in(path: Path, leaf: bytes) -> str | None:
-    """Return the active code version, if this state leaf stores it."""
-    if VERSION_KEY not in leaf:
-        return None
+def versions_among(sources: Iterable[bytes]) -> list[str]:
+    """Return the versions whose source is among these files."""
+    return sorted(version_of(one) for one in sources if not one.endswith(IMPORTS_END))
+
+
+def covered_by_digests(sources: Collection[bytes]) -> tuple[bytes, ...]:
+    """Return the files of those versions whose id covers all their code, so that nobody has to vouch for them."""
+    imports = (one for one in sources if one.endswith(IMPORTS_END) and split(one.removesuffix(IMPORTS_END))[1])
+    uncovered = {FilePath(file_name(one)).stem for one in imports}
+    return tuple(one for one in sources if FilePath(file_name(one)).stem not in uncovered)
+
+
+def versions_in(path: Path, leaf: bytes) -> tuple[str | None, set[str]]:
+    """Return the active version and the versions that later calls may need, as far as this state leaf names them."""
+    if VERSION_KEY not in leaf and CATALOGUE not in leaf:
+        return None, set()
     service = ObjectsService({})
     service.install(0, {path: leaf})
-    return service.version_in_force
+    return service.version_in_force, service.needed_versions()
+
+
+def versions_named(
+    batches: Iterable[OpenBatch], configuration: ClusterConfiguration, tables: TablesSnapshot
+) -> list[str]:
+    """Return the versions that the batches ask to activate, in order. Ordinary clients are ignored, as they were
+    refused."""
+    refused = {row.grant.public_key for row in decode_rows(tables.access) if not row.grant.is_administrator}
+    is_versioned = has_versions(configuration.service)
+    requests = (request for batch in batches if is_versioned for request in batch.requests)
+    operations = (operation for one in requests if one.client not in refused for operation in one.operations)
+    return list(dict.fromkeys(version for operation in operations for version in versions_named_in(operation)))
 
 
 def unpack(service: str, sources: Sequence[bytes], version: str | None) -> FilePath | None:
@@ -125,6 +160,33 @@ def begin_with(service: ObjectsService, sources: Sequence[bytes], version: str |
             f"put that file there as {version}.py, or give --adopt to go on with the present {module.name}"
         )
     service.adopt(version if is_here else present)
+
+
+def refuse_lacking(backup: FilePath, versions: Sequence[str]) -> None:
+    """Raise BackupRefused if there are *versions* that a backup needs and lacks."""
+    if versions:
+        raise BackupRefused(
+            f"{backup} lacks version {', '.join(versions)} of the classes, so it restores only where that source is. "
+            "Back up again; if the replicas are stopped or run Quorate 0.5, first copy a replica's `versions` into the "
+            "folder that you back up from"
+        )
+
+
+def require_versions(service: ObjectsService) -> None:
+    """Raise ConfigurationError if a restored state needs a version that is neither in its backup nor on this machine.
+    As for a new member, an empty file marks a version as lost."""
+    if service.versions is None:
+        return
+    archive = service.versions.archive
+    lost = {path.stem for path in archive.paths() if not path.stat().st_size}
+    for version in sorted(service.needed_versions() - lost - set(versions_among(archive.read().values()))):
+        if archive.find(version) is None:
+            path = folder_of(archive.module) / f"{version}.py"
+            raise ConfigurationError(
+                f"older objects need version {version} of {archive.module.name}, which the backup lacks: copy it from "
+                f"a replica's `versions` to {path}. If it is lost, create that file empty; a call that needs it will "
+                "then stop the replicas"
+            )
 
 
 def upgrade(service: ObjectsService, name: str, context: Context) -> None:

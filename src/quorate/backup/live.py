@@ -22,7 +22,7 @@ from quorate.backup.file import BackupWriter, Description, describe
 from quorate.backup.gathering import Gathering
 from quorate.backup.large_nodes import complete
 from quorate.backup.supplement import Supplement
-from quorate.backup.verification import administrators_of
+from quorate.backup.verification import may_sign, without_trust
 from quorate.client.aio import AsyncClient
 from quorate.client.backups import Pieces
 from quorate.core.quorum import quorums_of
@@ -95,7 +95,7 @@ class LiveBackup:
     ) -> None:
         self._client = client
         self._beside = beside
-        """The administrator's supplement, and the key that signs it."""
+        """The supplement, and the key that signs it."""
         self._configuration = client.configuration
         self._quorums = quorums_of(self._configuration.replica_count)
         self._voucher = Voucher(self._configuration)
@@ -259,10 +259,13 @@ class LiveBackup:
         return describe(public_part(self._configuration), offer.target, offer.service_digest, certificate)
 
     def _signed_supplement(self, tables: TablesSnapshot) -> tuple[Supplement | None, list[KeyPair]]:
-        """The supplement and its signer. It is omitted if that was added after the checkpoint, and is unverifiable."""
-        if self._beside is None or self._beside[1].public_key not in administrators_of(tables):
-            return None, []
-        return self._beside[0], [self._beside[1]]
+        """As much of the supplement as this client may sign by the checkpoint's *tables*, and its key."""
+        if self._beside is not None:
+            whole, key_pair = self._beside
+            for supplement in (whole, without_trust(whole)):
+                if supplement != Supplement() and may_sign(key_pair.public_key, supplement, tables):
+                    return supplement, [key_pair]
+        return None, []
 
     async def _ask_on(self, replica: int, number: int, gathering: Gathering, writer: BackupWriter) -> None:
         """Fetch nodes from one replica until the tree is complete or the replica stops serving them."""

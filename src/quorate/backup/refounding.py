@@ -7,9 +7,10 @@ instead. Each member computes that state from the backup by itself, and compares
 
 from __future__ import annotations
 
+import os
 import shutil
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, redirect_stdout, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -17,12 +18,18 @@ from msgspec.structs import replace
 
 from quorate import features
 from quorate.backup import classes
+from quorate.backup.certificate import fingerprint
 from quorate.backup.differences import Difference, other_results
 from quorate.backup.file import BackupReader, canonical_tables
+from quorate.backup.history.archive import Archive, Report
+from quorate.backup.history.parts import open_part
+from quorate.backup.history.playback import PastRestorer
+from quorate.backup.history.positions import Position, files_between, spans_at
 from quorate.backup.offline import last_batch_of
 from quorate.backup.replay import State
 from quorate.backup.restore import Choices, Restorer, read_back, restored_until, write_storage
-from quorate.backup.verification import Anchor, Summary
+from quorate.backup.rotation import files_in
+from quorate.backup.verification import Anchor, Summary, open_backup
 from quorate.config import Beginning, ClusterConfiguration, check_approvals
 from quorate.core import approvals, members
 from quorate.core.tables import TablesSnapshot
@@ -41,28 +48,64 @@ class First(NamedTuple):
     state: State
     digest: bytes
     different: Sequence[Difference]
-    sources: tuple[bytes, ...] = ()
+    sources: tuple[bytes, ...]
+    last: int
+    """The last batch that is restored."""
+
+
+def read_header(backup: Path, cluster_id: str, source: str = "") -> BackupReader:
+    """Return a backup's header, unverified. For a folder, that of the cluster's newest file, or of the newest that has
+    the fingerprint *source*."""
+    if not backup.is_dir():
+        with open_backup(backup) as reader:
+            return reader
+    newest = None
+    for path in reversed(files_in(backup, cluster_id)):
+        with suppress(BackupRefused, ConfigurationError), open_part(path) as reader:
+            if source in ("", fingerprint(reader.configuration)):
+                return reader
+            newest = newest or reader
+    if newest is None:
+        raise BackupRefused(f"{backup} has no backup of the cluster {cluster_id}")
+    return newest
 
 
 @contextmanager
 def first_checkpoint(
-    reader: BackupReader, anchor: Anchor, new: ClusterConfiguration, near: Path, tell: Callable[[int], None]
+    backup: Path, anchor: Anchor, new: ClusterConfiguration, near: Path, report: Report
 ) -> Iterator[First]:
-    """Verify a backup, and yield the initial checkpoint of configuration *new*. A disk-backed service uses a temporary
-    store on the disk of *near*."""
+    """Verify a backup or a folder of backups, and yield the initial checkpoint of configuration *new*. A disk-backed
+    service uses a temporary store on the disk of *near*."""
     beginning = new.beginning
     assert beginning is not None
     if (anchor.configuration.cluster_id, anchor.configuration.service) != (new.cluster_id, new.service):
-        raise BackupRefused(f"{reader.name} is of another cluster or service than the file that is to begin with it")
-    choices = Choices(beginning.is_certified_only, beginning.skipped, beginning.adopts, beginning.time)
-    restorer = Restorer(reader, anchor, tell, lambda _: "", choices)
-    with restorer.filling(near) as filling:
+        raise BackupRefused(f"{backup} is of another cluster or service than the file that is to begin with it")
+    with _restorer(backup, anchor, beginning, report) as restorer, restorer.filling(near) as filling:
         summary, state = restorer.state(filling)
-        interval = new.settings.checkpoint_interval
-        number = max(1, -(-state.sequence_number // interval)) * interval
+        last, interval = state.sequence_number, new.settings.checkpoint_interval
+        number = max(1, -(-last // interval)) * interval
         state = state._replace(sequence_number=number, tables=_tables_for(new, state, number, beginning.time))
         digest = checkpoint_digest(state.service_digest, state.tables.digest())
-        yield First(summary, state, digest, restorer.different, reader.supplement.sources)
+        yield First(summary, state, digest, restorer.different, restorer.sources, last)
+
+
+@contextmanager
+def _restorer(backup: Path, anchor: Anchor, beginning: Beginning, report: Report) -> Iterator[Restorer]:
+    choices = Choices(beginning.is_certified_only, beginning.skipped, beginning.adopts, beginning.time)
+    if not backup.is_dir():
+        with open_backup(backup) as reader:
+            yield Restorer(reader, anchor, lambda at: report(at / reader.size, "reading"), lambda _: "", choices)
+        return
+    if choices != Choices(time=beginning.time):
+        raise ConfigurationError(f"--certified, --skip and --adopt are for one backup: name a file in {backup}")
+    archive = Archive(backup, anchor, report)
+    with open(os.devnull, "w") as nowhere, redirect_stdout(nowhere):  # what the replayed methods print
+        # Each member has a folder of its own, which may reach further than the assembler's.
+        old = read_header(backup, anchor.configuration.cluster_id, beginning.source).configuration.incarnation
+        spans = spans_at(archive, Position(beginning.sequence_number + 1, old))
+        span = spans[-1] if spans else archive.latest()
+        last = beginning.sequence_number if spans else span[-1].end.number
+        yield PastRestorer(archive, files_between(span, last, last), last, lambda _: "", choices)
 
 
 def _tables_for(new: ClusterConfiguration, state: State, number: int, time: int) -> TablesSnapshot:
@@ -121,13 +164,13 @@ def refuse_other_state(first: First, beginning: Beginning, name: str) -> None:
         )
         raise BackupRefused(
             f"{name} gives another state than the one that the file names. It ends at sequence number "
-            f"{first.summary.last:,}: {why}"
+            f"{first.last:,}: {why}"
         )
 
 
-def refuse_loss(first: First, beginning: Beginning, replica: ReplicaFolder, name: str) -> None:
+def refuse_loss(first: First, beginning: Beginning, replica: ReplicaFolder, name: str, newest: int) -> None:
     """Raise ConfigurationError unless a stopped replica's log shows that the restore keeps all its batches and their
-    results.
+    results. The backup *name* itself reaches up to the checkpoint *newest*.
 
     Every quorum includes a replica that endorses the restore, so any lost acknowledged operation is noticed by one of
     them.
@@ -141,10 +184,10 @@ def refuse_loss(first: First, beginning: Beginning, replica: ReplicaFolder, name
         why = f"{name} is from before a restore: what was written since would be lost. {anew}"
     elif (last := last_batch_of(replica)) is None:
         why = f"{replica.path} has no whole log, and cannot tell whether {name} lacks writes. Let another one endorse"
-    elif last > summary.last:
+    elif max(last, newest) > first.last:
         why = (
-            f"{name} is restored up to sequence number {summary.last:,}, and {replica.path} has batches up to "
-            f"{last:,}: what was written since would be lost. {anew}"
+            f"{name} is restored up to sequence number {first.last:,}, and {replica.path if last > newest else 'it'} "
+            f"has batches up to {max(last, newest):,}: what was written since would be lost. {anew}"
         )
     else:
         return

@@ -140,6 +140,16 @@ class Executor:
         return self._core.tables.time
 
     @property
+    def clock(self) -> int:
+        """The time on the replicas' clocks."""
+        return self._core.tables.agreed_time.clock
+
+    @property
+    def settings(self) -> Settings:
+        """The settings in force."""
+        return self._core.settings
+
+    @property
     def administrator(self) -> Context:
         """The execution context for the restore's own administrative operations."""
         tables, number = self._core.tables, self._core.last_executed

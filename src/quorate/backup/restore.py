@@ -145,7 +145,7 @@ class Restorer:
         choices: Choices | None = None,
     ) -> None:
         self._reader = reader
-        self._origin, self._sources, self._chain = reader.name, reader.supplement.sources, reader.configuration.chain
+        self.origin, self.sources, self._chain = reader.name, reader.supplement.sources, reader.configuration.chain
         self._anchor = anchor
         self._tell = tell
         self._passphrase_of = passphrase_of
@@ -215,7 +215,7 @@ class Restorer:
                 if isinstance(error, OSError):
                     raise ConfigurationError(f"{directory} is as it was: {error.strerror or error}") from error
                 raise
-            command = ["quorate", "restore", self._origin, str(directory), "--replace"]
+            command = ["quorate", "restore", self.origin, str(directory), "--replace"]
             _change_over(cluster, restored.cluster.configuration, command + ["--adopt"] * self._choices.adopts)
         return restored._replace(has_new_authority=has_new_authority)
 
@@ -253,6 +253,8 @@ class Restorer:
         if isinstance(service := executor.service, ObjectsService):
             if self._choices.checks_upgrade and self._module is None:
                 classes.upgrade(service, configuration.service, executor.administrator)
+            if not self._choices.adopts:
+                classes.require_versions(service)
             classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
             service.raise_token_floor(max(self._time, executor.time))
@@ -267,7 +269,7 @@ class Restorer:
         tables, administrator = _let_in(tables, client)
         if tables.state_format >= features.APPROVALS:
             # A new administrator needs no approval: it has the keys of all replicas.
-            table = approvals.for_new_incarnation(tables.approvals, 1) if administrator else tables.approvals
+            table = approvals.for_new_incarnation(tables.approvals, 1 if administrator else None)
             subject = f"administrator {administrator}; " * bool(administrator) + restored_until(state)
             log = approvals.with_restore(table, number, self._time, (client,), subject)
             tables = replace(tables, approvals=log)
@@ -300,7 +302,7 @@ class Restorer:
             StableRecord(number, digest, certificate),
         ]
         for replica in replicas:
-            classes.keep_in(replica.path, self._sources)
+            classes.keep_in(replica.path, self.sources)
             write_storage(replica, number, state, records)
         state.leaves.clear()  # free the memory: `read_back` loads the same state from disk
         for replica in replicas:

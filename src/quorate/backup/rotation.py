@@ -5,8 +5,8 @@ from __future__ import annotations
 import fcntl
 import os
 import re
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Collection, Iterator
+from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
@@ -43,35 +43,44 @@ def _is_regular(path: Path) -> bool:
     return path.suffixes == [FULL]
 
 
+def is_older(path: Path, new: Path, seconds: float) -> bool:
+    """Whether two files were made at least *seconds* apart, by their names. The clock may have been set back."""
+    try:
+        made, now = (datetime.fromisoformat(one.name.split("-")[2].partition(".")[0]) for one in (path, new))
+    except ValueError:
+        return True
+    return abs((now - made).total_seconds()) >= seconds
+
+
 def path_after_gap(path: Path, period: float | None) -> Path:
     """Return *path*, marked as an extra backup if the last regular one is under *period* seconds old (default: a day).
 
     Extra backups are counted separately, or a gap at every run would displace all old backups within minutes."""
-    cluster, _, now = path.stem.split("-")
-    times = [one.stem.split("-")[2] for one in files_in(path.parent, cluster) if _is_regular(one)]
-    with suppress(IndexError, ValueError):  # there is none, or its name has no valid time
-        age = datetime.fromisoformat(now) - datetime.fromisoformat(times[-1])
-        if abs(age.total_seconds()) < (period or _DAY_SECONDS):
-            return path.with_suffix(_EXTRA + FULL)
-    return path
+    regular = [one for one in files_in(path.parent, path.name) if _is_regular(one)]
+    is_due = not regular or is_older(regular[-1], path, period or _DAY_SECONDS)
+    return path if is_due else path.with_suffix(_EXTRA + FULL)
 
 
-def _expired(files: list[Path], keep: int) -> list[Path]:
-    """Return what to remove after a full backup, newest first. The last *keep* regular backups stay, and up to *keep*
-    extra ones among them: the new one, and those with the most increments."""
-    regular = [at for at, path in enumerate(files) if _is_regular(path)]
+def remove_expired(files: list[Path], usable: Collection[Path], keep: int) -> list[Path]:
+    """Remove old *files* after a full backup, and return them. The last *keep* regular backups that are *usable* stay,
+    and up to *keep* extra ones among them: the new one, and those with the most increments."""
+    regular = [at for at, path in enumerate(files) if _is_regular(path) and path in usable]
     first = regular[-keep] if keep <= len(regular) else 0
-    bases = [at for at, path in enumerate(files) if at >= first and path.suffix == FULL]
+    bases = [at for at, path in enumerate(files) if at >= first and path.suffix == FULL and path in usable]
     extras = [files[start:end] for start, end in pairwise(bases) if start not in regular]
     room = keep if _is_regular(files[-1]) else keep - 1
     surplus = sorted(extras, key=len)[::-1][room:]
     expired = set(files[:first]).union(*surplus)
-    return [path for path in reversed(files) if path in expired]
+    removed = [path for path in reversed(files) if path in expired]  # so that an interruption leaves no hole
+    with _explained(files[-1].parent):
+        for path in removed:
+            path.unlink(missing_ok=True)
+    return removed
 
 
 @contextmanager
-def rotating(folder: Path, cluster_id: str, keep: int | None) -> Iterator[tuple[Path, list[Path]]]:
-    """Yield the path for the next backup, and a list that gets the files which are removed after a full backup.
+def rotating(folder: Path, cluster_id: str) -> Iterator[Path]:
+    """Lock a folder, and yield the path for its next backup.
 
     Backups are ordered by a serial number, so that a wrong clock cannot have the newest ones removed."""
     cluster = cluster_id[:8]
@@ -90,13 +99,7 @@ def rotating(folder: Path, cluster_id: str, keep: int | None) -> Iterator[tuple[
                     path.unlink()
         files = files_in(folder, cluster)
         serial = _serial_of(files[-1]) + 1 if files else 1
-        expired: list[Path] = []
-        yield folder / f"{cluster}-{serial:06}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.backup", expired
-        if keep is not None and (files := files_in(folder, cluster)) and files[-1].suffix == FULL:
-            expired += _expired(files, keep)
-        with _explained(folder):
-            for path in expired:
-                path.unlink(missing_ok=True)
+        yield folder / f"{cluster}-{serial:06}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.backup"
 
 
 @contextmanager

@@ -13,7 +13,7 @@ from quorate.auth.chain import follow
 from quorate.backup import classes
 from quorate.backup.certificate import Epochs, Voucher, fingerprint, is_signed
 from quorate.backup.file import BackupReader
-from quorate.backup.supplement import Tail
+from quorate.backup.supplement import Supplement
 from quorate.backup.witnesses import may_have_gone_on, successors_at, witnesses_needed
 from quorate.config import ClusterConfiguration
 from quorate.core.access import AccessTable
@@ -25,11 +25,13 @@ from quorate.folders.folder import CLUSTER_FILE, client_folder_of, load_configur
 from quorate.messages.access import AccessRow, decode_rows
 from quorate.messages.members import Member
 from quorate.messages.tree import Path
-from quorate.objects.code.archive import IMPORTS_END, version_of
 from quorate.services.registry import describe
-from quorate.services.upgrades import versions_named_in
 
 _Reader = TypeVar("_Reader", bound=BackupReader)
+
+
+class OtherCluster(BackupRefused):
+    """The backup is not of the cluster whose keys were given."""
 
 
 class Anchor(NamedTuple):
@@ -84,6 +86,8 @@ class Summary(NamedTuple):
     """The version of the replicated classes that is in force at the checkpoint."""
     versions: list[str]
     """The class versions whose source is in the backup."""
+    needed_versions: list[str]
+    """The class versions that the state or the batches need."""
     successors: tuple[Member, ...] = ()
     """If the checkpoint is the last of its configuration: the replicas of the next one."""
 
@@ -100,8 +104,7 @@ class Summary(NamedTuple):
     @property
     def lacking_versions(self) -> list[str]:
         """The versions of the replicated classes that a restore needs, and whose source is not in the backup."""
-        needed = dict.fromkeys([self.version, *([] if self.tail is None else self.tail.versions)])
-        return [version for version in needed if version is not None and version not in self.versions]
+        return [version for version in self.needed_versions if version not in self.versions]
 
     @property
     def may_be_missing(self) -> str | None:
@@ -167,11 +170,13 @@ def compare(reader: BackupReader, configuration: ClusterConfiguration, keys: Fil
     """Raise BackupRefused if the backup's cluster, replicas or service do not match *configuration*."""
     theirs = reader.configuration
     if theirs.cluster_id != configuration.cluster_id:
-        raise reader.refused(f"it is of the cluster {theirs.cluster_id}; {keys} is of {configuration.cluster_id}")
+        raise OtherCluster(
+            f"{reader.name}: it is of the cluster {theirs.cluster_id}; {keys} is of {configuration.cluster_id}"
+        )
     if not vouches_for(configuration, theirs):
-        raise reader.refused(
-            f"its replicas have other public keys than those in {keys}. If members were replaced and the cluster was "
-            f"restored since, give as --keys a folder or a {CLUSTER_FILE} from before that restore. "
+        raise OtherCluster(
+            f"{reader.name}: its replicas have other public keys than those in {keys}. If members were replaced and "
+            f"the cluster was restored since, give as --keys a folder or a {CLUSTER_FILE} from before that restore. "
             "`quorate verify` and `quorate restore` also take the backup's --fingerprint"
         )
     if theirs.service != configuration.service:
@@ -231,11 +236,16 @@ def verify(
     leaves = size = keys = 0
     count_keys = describe(theirs.service).count_keys
     version, has_versions = reader.supplement.first_version, classes.has_versions(theirs.service)
+    needed = set([] if tail is None else tail.versions)
     for path, data in reader.leaves():
         take(path, data)
         leaves, size, keys = leaves + 1, size + len(data), keys + (count_keys(path, data) if count_keys else 0)
-        version = (classes.version_in(path, data) or version) if has_versions else None
+        if has_versions:
+            in_force, named = classes.versions_in(path, data)
+            version, needed = in_force or version, needed | named
         tell(reader.position)
+    # A module without Python source has no versions, so only an empty state shows that the first one is not named.
+    needed.update([version] if version else [classes.UNKNOWN_VERSION] if has_versions and not leaves else [])
     return Summary(
         configuration=theirs,
         source=anchor.source,
@@ -251,7 +261,8 @@ def verify(
         file_bytes=reader.size,
         tail=tail,
         version=version,
-        versions=sorted(version_of(one) for one in reader.supplement.sources if not one.endswith(IMPORTS_END)),
+        versions=classes.versions_among(reader.supplement.sources),
+        needed_versions=sorted(needed),
         successors=_successors_of(reader),
     )
 
@@ -263,26 +274,33 @@ def _successors_of(reader: BackupReader) -> tuple[Member, ...]:
         raise reader.refused(f"its table of members cannot be read: {error}") from None
 
 
-def administrators_of(tables: TablesSnapshot) -> set[bytes]:
-    """Return the administrators' public keys, which may make backups."""
-    rows = decode_rows(tables.access)
-    return {row.grant.public_key for row in rows if row.grant.is_administrator and not row.revoked_at}
+def may_sign(key: bytes, supplement: Supplement, tables: TablesSnapshot) -> bool:
+    """Whether a client may add *supplement* to the checkpoint with these *tables*. An auditor may add only what needs
+    no trust, or it could choose the code and the certificate authorities of a restore."""
+    grants = (row.grant for row in decode_rows(tables.access) if row.grant.public_key == key and not row.revoked_at)
+    return any(one.is_administrator or (one.is_auditor and supplement == without_trust(supplement)) for one in grants)
+
+
+def without_trust(supplement: Supplement) -> Supplement:
+    """Return the part of a supplement that the certified state vouches for."""
+    return Supplement(sources=classes.covered_by_digests(supplement.sources))
 
 
 def _check_supplement(reader: BackupReader, believed: ClusterConfiguration) -> Uncertified | None:
     """Verify the supplement's signatures, and return a summary of its batches, or None if it has none.
 
-    A supplement with batches must be signed by the replicas whose folders were read, and any other by an administrator
-    of the certified checkpoint. Raises BackupRefused.
+    A supplement with batches must be signed by the replicas whose folders were read, and any other by a client of the
+    certified checkpoint (`may_sign`). Raises BackupRefused.
     """
     if reader.statement is None:
         return None
     tail = reader.supplement.tail
     replicas = {bytes.fromhex(member.public_key): number for number, member in enumerate(believed.replicas)}
-    entitled = administrators_of(reader.tables) if tail is None else replicas.keys()
     signatures = dict(reader.signatures)
     if not signatures or not all(
-        key in entitled and is_signed(key, reader.statement, signature) for key, signature in signatures.items()
+        (may_sign(key, reader.supplement, reader.tables) if tail is None else key in replicas)
+        and is_signed(key, reader.statement, signature)
+        for key, signature in signatures.items()
     ):
         raise BackupRefused("what it holds besides the checkpoint is not what its makers signed")
     if tail is None:
@@ -293,20 +311,10 @@ def _check_supplement(reader: BackupReader, believed: ClusterConfiguration) -> U
     except MalformedMessage as error:
         raise BackupRefused(f"one of its batches is none: {error}") from None
     witnesses = sorted(read_from.intersection(tail.witnesses))
-    versions = _versions_named(tail, reader.tables) if classes.has_versions(believed.service) else []
+    executed = (open_batch(one.batch) for one in tail.batches if one.is_skipped is not True)
+    versions = classes.versions_named(executed, believed, reader.tables)
     copies = sorted(set(tail.witnesses).intersection(replicas.values()) - read_from)
     return Uncertified(len(tail.batches), operations, sorted(read_from), witnesses, tail.highest, versions, copies)
-
-
-def _versions_named(tail: Tail, tables: TablesSnapshot) -> list[str]:
-    """Return the code versions named in the batches, in order. Requests of non-administrators are ignored, as they were
-    refused."""
-    refused = {row.grant.public_key for row in decode_rows(tables.access) if not row.grant.is_administrator}
-    requests = (
-        request for one in tail.batches if one.is_skipped is not True for request in open_batch(one.batch).requests
-    )
-    operations = (operation for one in requests if one.client not in refused for operation in one.operations)
-    return list(dict.fromkeys(version for operation in operations for version in versions_named_in(operation)))
 
 
 def _tables_of(reader: BackupReader) -> tuple[list[AccessRow], int, Epochs]:

@@ -13,22 +13,33 @@ from rich.console import Console
 from rich.progress import Progress, TextColumn
 
 from quorate.admin import refounding
+from quorate.admin.backup_folder import Schedule, add_to_folder
 from quorate.admin.backups import Backups
 from quorate.admin.newcomers import retiring_former
 from quorate.auth.files import is_empty
 from quorate.backup.certificate import fingerprint
+from quorate.backup.classes import refuse_lacking
 from quorate.backup.file import BackupReader
-from quorate.backup.history.playback import Moment, PastRestorer
+from quorate.backup.history.playback import PastRestorer
+from quorate.backup.history.positions import position_after
 from quorate.backup.live import Progress as Step
 from quorate.backup.live import Tell
 from quorate.backup.offline import back_up_folders, is_replicas_folder
 from quorate.backup.place import put_in_place
 from quorate.backup.repair import execute_batches
 from quorate.backup.restore import Choices, Restorer, Wanted
-from quorate.backup.rotation import path_after_gap, rotating
 from quorate.backup.trust import is_believed
 from quorate.backup.verification import Anchor, anchor_of, configuration_at, open_backup, verify
-from quorate.cli.common.archives import GAP, end_of, parse_moment, replaying, span_until, verify_folder
+from quorate.cli.common.archives import (
+    GAP,
+    Moment,
+    parse_moment,
+    position_of,
+    print_remarks,
+    replaying,
+    span_until,
+    verify_folder,
+)
 from quorate.cli.common.backup_reports import (
     is_all_certified,
     print_next_steps,
@@ -139,8 +150,8 @@ def backup(
     intact, all that was acknowledged is in the backup; otherwise it says what may be missing. All but one may be copies
     without their private keys.
 
-    The backup includes the versions of replicated classes: those in the folders, and those beside their module.
-    FILE is readable by you alone. No private key is in it.
+    The backup includes the source of replicated classes, from the replicas or their folders. FILE is readable by you
+    alone. No private key is in it.
 
     \b
     Example:  quorate backup quorate-data shop.backup
@@ -148,8 +159,9 @@ def backup(
               quorate backup quorate-data backups --keep 7
               quorate backup quorate-data backups --incremental
 
-    Exit codes: 0 done; 1 it was refused, or timed out; 2 DIRECTORY or FILE is wrong; 7 made for a repair, but some
-    results differ from the acknowledged ones; 8 the folder's history has a gap, and a full backup was made.
+    Exit codes: 0 FILE can be restored; 1 it was refused, timed out, or lacks a version of the classes; 2 DIRECTORY or
+    FILE is wrong; 7 made for a repair, but some results differ from the acknowledged ones; 8 the folder's history has
+    a gap, and a full backup was made.
     """
     directory = directories[0]
     is_offline = len(directories) > 1 or is_replicas_folder(directory)
@@ -158,7 +170,7 @@ def backup(
     if full_after is not None and not incremental:
         raise ConfigurationError("--full-after needs --incremental")
     if rotates:
-        _add_to_folder(directory, file, keep, incremental, full_after, timeout, as_json)
+        _add_to_folder(directory, file, Schedule(keep, incremental, full_after), timeout, as_json)
         return
     with signals_as_ctrl_c(), put_in_place(file, may_replace) as out, _steps(not as_json) as tell:
         if is_offline:
@@ -166,47 +178,32 @@ def backup(
             result = execute_batches(result, out, file) if execute else result
             directory = result.folder or directory
             anchor = Anchor(configuration_at(directory), f"the public keys in {directory}")
+            out.seek(0)
+            summary = verify(BackupReader(out, str(file)), anchor, _nothing, lambda position: None)
         else:
             backups = Backups(directory, ask_passphrase, tell, timeout)
-            result, anchor = backups.full(out, stable), backups.anchor
-        out.seek(0)
-        summary = verify(BackupReader(out, str(file)), anchor, _nothing, lambda position: None)
+            (result, summary, _), anchor = backups.full(out, file, stable), backups.anchor
     remarks = (*result.remarks, *([_ONLY_STABLE] if stable and not is_offline else []))
     report_backup(file, summary, anchor, result._replace(remarks=remarks), [], as_json)
+    refuse_lacking(file, summary.lacking_versions)
     exit_if_different(result.different, as_json)
 
 
-def _add_to_folder(
-    directory: Path,
-    folder: Path,
-    keep: int | None,
-    incremental: bool,
-    full_after: float | None,
-    timeout: float,
-    as_json: bool,
-) -> None:
-    cluster_id = configuration_at(directory).cluster_id
-    with signals_as_ctrl_c(), rotating(folder, cluster_id, keep) as (path, removed), _steps(not as_json) as tell:
-        backups, part = Backups(directory, ask_passphrase, tell, timeout), None
-        if incremental:
-            backups.require_history()
-            part = backups.increment(path, full_after)
-        if backups.gap is not None:
-            path = path_after_gap(path, full_after)
-        if part is None:
-            with put_in_place(path, may_replace=False) as out:
-                result = backups.full(out, stable=False)
-                out.seek(0)
-                summary = verify(reader := BackupReader(out, str(path)), backups.anchor, _nothing, lambda at: None)
-                if reader.configuration.settings.history_bytes and backups.gap is None and keep != 1:
-                    backups.increment(path, end=reader)
-    if part is not None:
-        report_increment(part, backups.liars, as_json)
-        return
-    result = result._replace(liars=sorted({*result.liars, *backups.liars}))
-    report_backup(path, summary, backups.anchor, result, removed, as_json, backups.gap)
-    if backups.gap is not None:
-        Terminal().warn(f"the history has a gap before this full backup: {backups.gap}")
+def _add_to_folder(directory: Path, folder: Path, schedule: Schedule, timeout: float, as_json: bool) -> None:
+    with signals_as_ctrl_c(), _steps(not as_json) as tell:
+        backups = Backups(directory, ask_passphrase, tell, timeout)
+        archive, full, gap, removed = add_to_folder(backups, folder, schedule)
+    span, liars = archive.latest(), sorted(backups.liars)
+    if full is None:
+        report_increment(span[-1], liars, as_json)
+    else:
+        result = full.result._replace(liars=liars)
+        report_backup(span[0].path, full.summary, backups.anchor, result, removed, as_json, gap)
+    print_remarks(archive)
+    if gap is not None:
+        Terminal().warn(f"the history has a gap before this full backup: {gap}")
+    refuse_lacking(folder, archive.lacking_versions(span))
+    if gap is not None:
         raise SystemExit(GAP)
 
 
@@ -244,8 +241,8 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     \b
     Example:  quorate verify shop.backup --keys quorate-data
 
-    Exit codes: 0 it is valid; 1 it is damaged, or not vouched for by these keys; 2 FILE is not a backup, or an option
-    is wrong.
+    Exit codes: 0 it is valid; 1 it is damaged, not vouched for by these keys, or lacks a version of the classes; 2 FILE
+    is not a backup, or an option is wrong.
     """
     keys = keys_or_default(keys, wanted)
     if file.is_dir():
@@ -258,10 +255,11 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
         raise BackupRefused(f"{file}: not all of it is certified: {vouchers(summary)}")
     if as_json:
         print_json(summary_as_object(file, summary))
-        return
-    say(f"{file}: intact; {vouchers(summary)}")
-    print_summary(summary, anchor, not summary.lacking_versions)
-    warn(summary, lacks_classes=True)
+    else:
+        say(f"{file}: intact; {vouchers(summary)}")
+        print_summary(summary, anchor, not summary.lacking_versions)
+        warn(summary)
+    refuse_lacking(file, summary.lacking_versions)
 
 
 @click.command("restore", cls=ClusterCommand)
@@ -343,14 +341,16 @@ def restore(
     cluster runs; 7 made with --adopt, but some results differ from the acknowledged ones.
     """
     options = _NewFolderOptions(**new)
-    if (before or live) and not file.is_dir():
+    if (before is not None or live) and not file.is_dir():
         raise ConfigurationError(
             f"{file} is no folder: --before and --live need that of `quorate backup --incremental`"
         )
-    if file.is_dir() and (cluster or certified or skip or adopt):
-        raise ConfigurationError("--cluster, --certified, --skip and --adopt are for one backup: name its file")
+    if file.is_dir() and (certified or skip or adopt):
+        raise ConfigurationError("--certified, --skip and --adopt are for one backup: name its file")
     if cluster is not None:
-        _restore_own(file, directory, cluster, wanted, as_json, others=(*options, keys, certified, skip, adopt))
+        _restore_own(
+            file, directory, cluster, wanted, as_json, others=(*options, keys, before, live, certified, skip, adopt)
+        )
     elif is_replicas_folder(directory):
         raise ConfigurationError(
             f"{directory} is a replica's folder: name the folder of a whole cluster, or give --cluster"
@@ -416,9 +416,9 @@ def _restore_past(
     exists, keys = _target(directory, keys, wanted, options)
     is_private = before is not None and not live and not exists
     with signals_as_ctrl_c(), replaying(folder, keys, wanted, has_bar=not as_json) as archive:
-        moment = (before or end_of(archive))._replace(place=None)
-        span = span_until(archive, moment)
-        restorer = PastRestorer(archive, span, moment, ask_passphrase)
+        position = position_after(archive.latest()[-1]) if before is None else position_of(archive, before)
+        span = span_until(archive, position)
+        restorer = PastRestorer(archive, span, position.number - 1, ask_passphrase)
         if exists:
             with retiring_former(directory):
                 restored = restorer.into_cluster(directory, may_replace)

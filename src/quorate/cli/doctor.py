@@ -19,7 +19,10 @@ import quorate
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.standing import in_time
 from quorate.auth.files import write_new
-from quorate.backup.verification import anchor_of, open_backup, verify
+from quorate.backup.classes import refuse_lacking
+from quorate.backup.history.archive import Archive
+from quorate.backup.history.parts import part_of
+from quorate.backup.verification import anchor_at, anchor_of, open_backup, verify
 from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
@@ -27,6 +30,7 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.reading_bar import reading_bar
 from quorate.cli.status import own_certificate
 from quorate.client.aio import AsyncClient
 from quorate.config import ClusterConfiguration
@@ -59,7 +63,9 @@ _TIMEOUTS_TO_ORDER: Final = 4
 @click.command(cls=ClusterCommand)
 @directory_argument
 @click.option(
-    "--backup", type=click.Path(path_type=Path), help="Your newest backup, to check that it is intact and recent."
+    "--backup",
+    type=click.Path(path_type=Path),
+    help="Your newest backup or your folder of backups, to check that it is recent and can be restored.",
 )
 @click.option(
     "--bundle",
@@ -178,19 +184,31 @@ async def _try_ordering(client: AsyncClient, timeout: float) -> Trial:
 
 def _try_backup(file: Path | None, directory: Path) -> Trial:
     if file is None:
-        return Trial(False, [Finding("note", "name your newest backup with --backup FILE")])
+        return Trial(False, [Finding("note", "name your newest backup, or your folder of backups, with --backup")])
     try:
-        with open_backup(file) as reader:
-            summary = verify(reader, anchor_of(reader, directory, None), lambda path, leaf: None, lambda size: None)
+        made = _time_of_folder(file, directory) if file.is_dir() else _time_of_file(file, directory)
     except BackupRefused as error:
         return Trial(True, [Finding("soon", f"{error}; make a new one with `quorate backup`")])
-    if summary.may_be_missing is not None:
-        return Trial(True, [Finding("soon", f"{file}: {summary.may_be_missing}; make a new one with `quorate backup`")])
-    age = max(0.0, time.time() - summary.time / 1_000_000)
+    age = max(0.0, time.time() - made / 1_000_000)
     text = f"{file} is intact, and its checkpoint is {age / 3600:.0f} hours old"
     if age > _BACKUP_DAYS * DAY:
         return Trial(True, [Finding("soon", f"{text}: make a new one with `quorate backup`")])
     return Trial(True, [Finding("note", text)])
+
+
+def _time_of_folder(folder: Path, directory: Path) -> int:
+    with reading_bar("verifying", 1, True) as report:
+        archive = Archive(folder, anchor_at(directory), report, is_thorough=True)
+    return archive.require_complete()[-1].time
+
+
+def _time_of_file(file: Path, directory: Path) -> int:
+    with open_backup(file) as reader:
+        summary = verify(reader, anchor_of(reader, directory, None), lambda path, leaf: None, lambda size: None)
+    refuse_lacking(file, summary.lacking_versions)
+    if summary.may_be_missing is not None:
+        raise BackupRefused(f"{file}: {summary.may_be_missing}")
+    return part_of(file, reader, summary.needed_versions).time
 
 
 def _document(checks: Sequence[Check], report: Health) -> dict[str, object]:

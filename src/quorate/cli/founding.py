@@ -20,7 +20,8 @@ from quorate.auth.files import write_new
 from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import fingerprint
 from quorate.backup.classes import module_of
-from quorate.backup.verification import configuration_at, open_backup
+from quorate.backup.refounding import read_header
+from quorate.backup.verification import configuration_at
 from quorate.cli.client import KEY_DIGITS
 from quorate.cli.common.directory import FolderCommand
 from quorate.cli.common.options import json_option
@@ -79,7 +80,7 @@ _path = click.Path(path_type=Path)
 )
 @click.option("--tls", is_flag=True, help="Use TLS 1.3 between all members. Each creates its own certificate.")
 @click.option("--set", "changes", multiple=True, metavar="NAME=VALUE", help="A setting; the option may be repeated.")
-@click.option("--backup", type=_path, help="Disaster recovery: begin with this backup of the old cluster.")
+@click.option("--backup", type=_path, help="Disaster recovery: begin with this backup, or this folder of increments.")
 @click.option("--keys", type=_path, help="With --backup: a member's folder or cluster.toml to verify the backup with.")
 @click.option("--certified", is_flag=True, help="With --backup: use only the quorum-signed checkpoint.")
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="With --backup: do not execute this batch.")
@@ -157,8 +158,8 @@ def _old_cluster(origin: refounding.Origin, service: str | None) -> ClusterConfi
         return None
     if origin.keys is None or service is not None:
         raise ConfigurationError("--backup needs --keys, a folder of the old cluster, and has its own --service")
-    with open_backup(origin.backup) as reader:  # the folder may have missed the last changes
-        return follow(configuration_at(origin.keys), reader.configuration.chain)
+    known = configuration_at(origin.keys)  # it may have missed the last changes
+    return follow(known, read_header(origin.backup, known.cluster_id).configuration.chain)
 
 
 def _member(named: str, old: ClusterConfiguration | None) -> Member:
@@ -357,7 +358,9 @@ async def _as_its_replicas_say(folder: Path, key_pair: KeyPair, old: ClusterConf
 @click.command(cls=FolderCommand)
 @click.argument("folder", type=_path)
 @click.argument("file", type=_path)
-@click.option("--backup", required=True, type=_path, help="Your own backup of the old cluster.")
+@click.option(
+    "--backup", required=True, type=_path, help="Your own backup of the old cluster, or folder of increments."
+)
 @click.option("--keys", type=_path, help="For a backup from before an earlier restore: a cluster.toml of that time.")
 @click.option("--accept-loss", is_flag=True, help="Sign even if acknowledged writes may be lost.")
 @click.option("--fingerprint", "wanted", metavar="HEX", help="Refuse the file unless it has this fingerprint.")

@@ -9,6 +9,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import chdir, contextmanager, nullcontext
 from dataclasses import dataclass, field
+from itertools import pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile, gettempdir
 from typing import Any, Final, NamedTuple, TextIO
@@ -16,19 +17,21 @@ from typing import Any, Final, NamedTuple, TextIO
 import click
 
 from quorate.backup import classes, stored
-from quorate.backup.history.archive import Archive, Part, Span, read_part
+from quorate.backup.history.archive import Archive, Span
 from quorate.backup.history.entries import Entry, entries_of
-from quorate.backup.history.playback import Moment, Playback
+from quorate.backup.history.parts import Part
+from quorate.backup.history.playback import Playback
+from quorate.backup.history.positions import Order, Position, files_between, order_of, position_after
 from quorate.cli.common.archives import (
     COLLECT,
     GAP,
+    Moment,
     ends_before,
+    parse_moment,
     parse_position,
-    parse_time,
+    position_of,
     replaying,
     span_until,
-    spans_of,
-    usable,
 )
 from quorate.cli.common.directory import DEFAULT_HELP, keys_or_default
 from quorate.cli.common.output import iso_time
@@ -44,16 +47,16 @@ _CLIENTS_MAX: Final = 50
 
 
 class _Query(NamedTuple):
-    since: Moment | None
-    until: Moment | None
-    after: Moment | None
     client: str | None
     grep: re.Pattern[str]
     as_json: bool
 
-    @property
-    def period(self) -> range:
-        return range(self.since.time if self.since else 0, self.until.time if self.until else sys.maxsize)
+
+class _Range(NamedTuple):
+    """The operations from *start* up to, but not including, *stop*. Both are results of `order_of`."""
+
+    start: Order = (-1, 0, 0)
+    stop: Order = (sys.maxsize, 0, 0)
 
 
 @dataclass
@@ -91,8 +94,10 @@ def _pattern_for(text: str) -> re.Pattern[str]:
 @click.argument("folder", type=click.Path(path_type=Path))
 @click.option("--keys", "--dir", type=click.Path(path_type=Path), help=f"The public keys to trust.  {DEFAULT_HELP}")
 @click.option("--fingerprint", metavar="HEX", help="Instead of --keys: a fingerprint that `quorate backup` printed.")
-@click.option("--since", type=parse_time, metavar="TIME", help="Begin at this time, such as 2027-03-13T14:00Z.")
-@click.option("--until", type=parse_time, metavar="TIME", help="End before this time.")
+@click.option(
+    "--since", type=parse_moment, metavar="TIME", help="Begin at this position, or a time such as 2027-03-13T14:00Z."
+)
+@click.option("--until", type=parse_moment, metavar="TIME", help="End before this time or position.")
 @click.option("--after", type=parse_position, metavar="POSITION", help="Resume after this operation or batch.")
 @click.option("--client", metavar="NAME", help="Only the client with this name or public key.")
 @click.option(
@@ -104,7 +109,16 @@ def _pattern_for(text: str) -> re.Pattern[str]:
 )
 @click.option("--debug", type=parse_position, metavar="POSITION", help="Open this call of a replicated class in pdb.")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object per operation, with whole values.")
-def history(folder: Path, keys: Path | None, fingerprint: str | None, debug: Moment | None, **options: Any) -> None:
+def history(
+    folder: Path,
+    keys: Path | None,
+    fingerprint: str | None,
+    debug: Position | None,
+    since: Moment | None,
+    until: Moment | None,
+    after: Position | None,
+    **options: Any,
+) -> None:
     """List who did what, from the FOLDER of `quorate backup --incremental`.
 
     Each line has the position, time, client, organisation, operation and result. No cluster is needed: the batches are
@@ -127,9 +141,10 @@ def history(folder: Path, keys: Path | None, fingerprint: str | None, debug: Mom
             if debug is not None:
                 _debug(archive, debug, out)
                 return
-            has_gap = _list(archive, query, seen, out)
+            has_gap = _list(archive, _range_of(archive, since, until, after), query, seen, out)
         if archive.problems:
             raise BackupRefused("the list may be incomplete, as some files are unusable")
+        archive.latest()  # its newest files may be of a later cluster
     seen.explain(query)
     if has_gap:
         sys.exit(GAP)
@@ -137,73 +152,97 @@ def history(folder: Path, keys: Path | None, fingerprint: str | None, debug: Mom
 
 @contextmanager
 def _playback(archive: Archive, span: Span) -> Iterator[Playback]:
-    configuration = read_part(span[0].path, archive.anchor)[1].configuration
+    configuration = archive.header_of(span[0]).configuration
     with stored.filling(configuration, Path(gettempdir())) as filling:
         yield Playback(archive, span, filling)
 
 
-def _debug(archive: Archive, position: Moment, out: TextIO) -> None:
+def _debug(archive: Archive, position: Position, out: TextIO) -> None:
     from quorate.backup.history.debugging import debug  # importing `pdb` is slow
 
     if not classes.has_versions(archive.anchor.configuration.service):
         raise ConfigurationError("--debug is for a cluster with your own replicated classes")
-    number, index = position.number or 0, position.place or 0
-    span = span_until(archive, position._replace(place=index))
+    number, index = position.number, position.place or 0
+    span = span_until(archive, position, with_its_batch=True)
     click.echo(f"replaying from batch {span[0].end.number} to {number}", err=True)
     with _playback(archive, span) as playback:
         debug(playback, number, index, out)
 
 
-def _list(archive: Archive, query: _Query, seen: _Seen, out: TextIO) -> bool:
+def _range_of(archive: Archive, since: Moment | None, until: Moment | None, after: Position | None) -> _Range:
+    """Turn the options into positions, and warn of a time that the folder does not reach."""
+    wanted = _Range()
+    if after is not None:
+        following = (
+            after._replace(number=after.number + 1) if after.place is None else after._replace(place=after.place + 1)
+        )
+        wanted = _Range(order_of(archive, position_of(archive, following)))
+    if since is not None:
+        wanted = _Range(max(wanted.start, order_of(archive, position := position_of(archive, since))))
+        if after is None and wanted.start < order_of(archive, position_after(archive.spans[0][0])):
+            _warn_of_gap(archive.spans[0])
+    if until is not None:
+        wanted = wanted._replace(stop=order_of(archive, position := position_of(archive, until)))
+    if (since is not None or until is not None) and ends_before(archive, position):
+        Terminal().warn(f"the history ends at {iso_time(archive.spans[-1][-1].time)}; {COLLECT}")
+    return wanted
+
+
+def _warn_of_gap(span: Span) -> None:
+    Terminal().warn(f"the history just before batch {span[0].end.number} ({iso_time(span[0].time)}) is missing")
+
+
+def _list(archive: Archive, wanted: _Range, query: _Query, seen: _Seen, out: TextIO) -> bool:
     """Print the matching operations, and return whether some may be missing."""
-    spans: list[Span] = list(archive.spans)
-    if (after := query.after) is not None:
-        start = after._replace(number=(after.number or 0) + (after.place is None))
-        if not (found := spans_of(archive, start)):
-            raise ConfigurationError(f"--after: that position is not in {archive.folder}. {usable(archive)}")
-        spans = [start.shorten(found[0]), *spans[spans.index(found[0]) + 1 :]]
-    since, until, has_gap = query.since or Moment(), query.period.stop, False
-    for at, span in enumerate(spans):
-        if (spans[at - 1][-1].time < until if at else query.since and not after) and since.time <= span[0].time:
-            Terminal().warn(f"the history just before batch {span[0].end.number} ({iso_time(span[0].time)}) is missing")
-            has_gap = has_gap or at > 0
-        if since.time <= span[-1].time and span[0].time < until and len(wanted := since.shorten(span)) > 1:
-            _list_span(archive, wanted, query._replace(after=None if at else after), seen, out)
+
+    def overlaps(before: Part, last: Part) -> bool:
+        """Whether a batch after the end of *before*, up to the end of *last*, is wanted."""
+        return (
+            wanted.start < order_of(archive, position_after(last))
+            and order_of(archive, position_after(before)) < wanted.stop
+        )
+
+    has_gap = False
+    for at, span in enumerate(archive.spans):
+        if at and overlaps(archive.spans[at - 1][-1], span[0]):
+            _warn_of_gap(span)
+            has_gap = True
+        if parts := [part for before, part in pairwise(span) if not part.is_full and overlaps(before, part)]:
+            needed = files_between(span, parts[0].start.number, parts[-1].end.number)
+            _list_span(archive, needed, wanted, query, seen, out)
             gc.collect()  # two states need not fit in memory
-    if ends_before(archive, query.until or since):
-        Terminal().warn(f"the history ends at {iso_time(spans[-1][-1].time)}; {COLLECT}")
     return has_gap
 
 
-def _list_span(archive: Archive, span: Span, query: _Query, seen: _Seen, out: TextIO) -> None:
+def _list_span(archive: Archive, span: Span, wanted: _Range, query: _Query, seen: _Seen, out: TextIO) -> None:
     with _playback(archive, span) as playback:
         for part in playback.increments:
             with TemporaryFile("w+", encoding="utf-8") as unproven:
-                unproven.writelines(_lines(archive, playback, part, query, seen))
+                unproven.writelines(_lines(archive, playback, part, wanted, query, seen))
                 unproven.seek(0)
                 # On a terminal, the progress bar moves down for what is written to standard error.
                 target = sys.stderr if out.isatty() and sys.stderr.isatty() else out
                 for line in unproven:
                     target.write(line)
                 target.flush()
-            if part.time >= query.period.stop:
-                return
 
 
-def _lines(archive: Archive, playback: Playback, part: Part, query: _Query, seen: _Seen) -> Iterator[str]:
+def _lines(
+    archive: Archive, playback: Playback, part: Part, wanted: _Range, query: _Query, seen: _Seen
+) -> Iterator[str]:
     executor, service = playback.executor, archive.anchor.configuration.service
-    after = query.after or Moment()
-    cursor = after.number or 0, sys.maxsize if after.place is None else after.place
-    prefix = f"{part.end.incarnation[:8]}:" if query.as_json or len(archive.chains) > 1 else ""
+    rank = archive.incarnations.index(part.end.incarnation)
+    prefix = f"{part.end.incarnation[:8]}:" if query.as_json or len(archive.incarnations) > 1 else ""
     for number, batch, skips in playback.batches(part):
         executions = executor.step(batch, skips)
-        if number >= cursor[0] and executor.time in query.period:
+        if wanted.start < (rank, number + 1, 0) and (rank, number, 0) < wanted.stop:
             grants = (executor.grant_of(request.client) for request in batch.requests)
             seen.clients.update(grant.name for grant in grants if grant is not None)
             for entry in entries_of(executions, executor, service, query.client):
-                if (number, entry.place) > cursor and any(map(query.grep.search, (entry.operation, entry.result))):
+                is_wanted = wanted.start <= (rank, number, entry.place) < wanted.stop
+                if is_wanted and any(map(query.grep.search, (entry.operation, entry.result))):
                     seen.has_match = True
-                    yield _line(f"{prefix}{number}.{entry.place}", executor.time, entry, query) + "\n"
+                    yield _line(f"{prefix}{number}.{entry.place}", executor.clock, entry, query) + "\n"
 
 
 def _line(position: str, microseconds: int, entry: Entry, query: _Query) -> str:

@@ -7,7 +7,7 @@ replica, a restore and the simulator cannot disagree on which parts a service ha
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Final
 
@@ -48,6 +48,9 @@ class Hooks:
     """The disk space that the service's quotas allow."""
     record_changes: Callable[[dict[Path, bytes]], None] | None
     """From now on, put each changed leaf into this dictionary. That saves searching the tree at a checkpoint."""
+
+    class_sources: Callable[[], Mapping[str, bytes]] | None
+    """The archived files of the class versions, by name, for backups (BACKUP-5)."""
 
     # State that the service shares with the core
 

@@ -253,7 +253,7 @@ def raise_state_format(tables: Tables, state_format: int, sequence_number: int) 
     return Accepted(sequence_number)
 
 
-_ACTIONS: Final[dict[type, str]] = {
+ACTIONS: Final[dict[type, str]] = {
     RaiseStateFormat: "raise-state-format",
     ChangeMembers: "change-members",
     CancelChange: "cancel-change",
@@ -273,7 +273,7 @@ def _action_of(tables: Tables, operation: AccessOperation) -> str:
         case RevokeClient(key):
             return "revoke-administrator" if tables.may_administer(key) else "revoke-client"
         case _:
-            return _ACTIONS.get(type(operation), "")
+            return ACTIONS.get(type(operation), "")
 
 
 def _subject_of(tables: Tables, operation: AccessOperation) -> str:

@@ -42,6 +42,11 @@ class AgreedTime(NamedTuple):
     proposed: int = 0
     """The latest time that was proposed since the clocks were set back; 0: agreed time and clocks are equal."""
 
+    @property
+    def clock(self) -> int:
+        """The time on the replicas' clocks. It differs from `now` only during TIME-3."""
+        return self.proposed or self.now
+
     def is_halted(self, wall: int) -> bool:
         """Whether the agreed time is stalled because the clocks were set back and no batch has shown that yet."""
         return not self.proposed and self.now - wall > AHEAD_MAX
@@ -57,7 +62,7 @@ class AgreedTime(NamedTuple):
 
     def reset(self) -> AgreedTime:
         """TIME-4: reset to the latest proposed time. `is_doubtful` keeps a faulty primary from choosing that time."""
-        return AgreedTime(self.proposed) if self.proposed else self
+        return AgreedTime(self.clock)
 
     def after(self, proposed: int, state_format: int) -> AgreedTime:
         """Return the agreed time after a batch with timestamp *proposed*. The null request has time 0."""

@@ -70,6 +70,11 @@ class Approvals:
     def policy(self, policy: Policy) -> None:
         self._put(replace(self._rows, policy=policy))
 
+    @property
+    def log(self) -> tuple[AuditEntry, ...]:
+        """The audit log, oldest entry first."""
+        return self._rows.log
+
     def prune(self, time: int, stands: Callable[[bytes], bool]) -> None:
         """Drop expired proposals, and the approvals of keys for which *stands* is false (former administrators)."""
         self._keep_permits([(one, expires) for one, expires in self.policy.permits if expires > time])
@@ -191,12 +196,13 @@ class Approvals:
         self.permitted_version = None if rows.policy.needed == 1 else rows.policy.version
 
 
-def for_new_incarnation(encoded: bytes, needed: int) -> bytes:
-    """The table of a cluster that was restored with other administrators: a new policy, and no open proposals."""
+def for_new_incarnation(encoded: bytes, needed: int | None) -> bytes:
+    """The table of a restored cluster, which has no permits or proposals: the lost history may have used them up.
+    *needed* replaces the number of approvals."""
     table = Approvals()
     table.restore(encoded)
     table.prune(0, lambda key: False)
-    table.policy = Policy(needed, table.policy.lifetime)
+    table.policy = Policy(needed or table.policy.needed, table.policy.lifetime)
     return table.encode()
 
 

@@ -6,7 +6,10 @@ digests, so the reader need not trust the sender.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
+
+from msgspec import msgpack
 
 from quorate.core import admission, allowance, pieces, state_transfer
 from quorate.core.context import Core
@@ -14,7 +17,7 @@ from quorate.core.ports import Opened
 from quorate.core.state import HeldCheckpoint
 from quorate.core.vouchers import Target
 from quorate.messages.codec import decode, decode_envelope
-from quorate.messages.history import HISTORY, PART_BYTES
+from quorate.messages.history import HISTORY, PART_BYTES, SOURCES
 from quorate.messages.protocol import BackupAnswer, BackupPieces, Checkpoint, FetchBackup
 
 READER: Final = -1
@@ -29,9 +32,17 @@ def on_fetch_backup(core: Core, opened: Opened) -> None:
         admission.note_refusal(core, "FetchBackup", admission.NO_ADMINISTRATOR, message.client.hex()[:8])
         refuse(core, message, BackupAnswer.NO_ADMINISTRATOR)
         return
-    if len(message.paths) == 1 and message.paths[0][:-1] == (HISTORY,):
-        give_history(core, message)
-        return
+    match message.paths:
+        case [[tag, part]] if tag == HISTORY:
+            give_part(core, message, lambda: stored_history(core, message.sequence_number, part))
+        case [[tag, high, low, part]] if tag == SOURCES:
+            give_part(core, message, lambda: stored_sources(core, f"{high:08x}{low:08x}", part))
+        case _:
+            give_checkpoint(core, message)
+
+
+def give_checkpoint(core: Core, message: FetchBackup) -> None:
+    """Serve a checkpoint that is held here, and pin it."""
     sequence_number = message.sequence_number or core.log.low_watermark
     held = core.checkpoints.held.get(sequence_number)
     if held is None or not held.has_state or sequence_number in (0, core.diverged_at):
@@ -74,22 +85,31 @@ def give(core: Core, message: FetchBackup, sequence_number: int, held: HeldCheck
     core.reply(given, found.pieces)
 
 
-def give_history(core: Core, message: FetchBackup) -> None:
-    """BACKUP-3: send a part of a stored interval. It shares the backups' rate limit, but pins no checkpoint.
-
-    The stored bytes are not checked here, as the reader verifies them (BACKUP-4).
-    """
+def give_part(core: Core, message: FetchBackup, read: Callable[[], bytes | None]) -> None:
+    """Send what *read* returns. That shares the backups' rate limit, but pins no checkpoint."""
     if not allowance.may_answer(core, READER):
         refuse(core, message, BackupAnswer.BUSY)
         return
-    after, paths = message.sequence_number, message.paths
-    data = None if core.history is None else core.history.read(after, paths[0][-1])
+    number, paths, data = message.sequence_number, message.paths, read()
     allowance.charge(core, READER, 1, PART_BYTES if data is None else len(data))  # a miss may scan a whole segment
     if data is None:
         refuse(core, message, BackupAnswer.NOT_HELD)
     else:
-        given = BackupPieces(message.client, message.nonce, after, paths, BackupAnswer.GIVEN, core.replica_id)
+        given = BackupPieces(message.client, message.nonce, number, paths, BackupAnswer.GIVEN, core.replica_id)
         core.reply(given, (data,))
+
+
+def stored_history(core: Core, after: int, part: int) -> bytes | None:
+    """BACKUP-3: return a part of a stored interval. It is not checked here, as the reader verifies it (BACKUP-4)."""
+    return None if core.history is None else core.history.read(after, part)
+
+
+def stored_sources(core: Core, version: str, part: int) -> bytes | None:
+    """BACKUP-5: return a part of the files of a class version."""
+    files = {} if core.hooks.class_sources is None else core.hooks.class_sources()
+    sources = [files[name] for name in sorted(files) if name.startswith(version)]
+    encoded, start = msgpack.encode(sources), (part - 1) * PART_BYTES
+    return encoded[start : start + PART_BYTES] if sources and 0 <= start <= len(encoded) else None
 
 
 def vouching_for(core: Core, target: Target) -> tuple[bytes, ...]:

@@ -1,4 +1,5 @@
-"""The unit in which history is stored and sent: the decided batches between two checkpoints."""
+"""The unit in which history is stored and sent: the decided batches between two checkpoints. Also the paths by
+which a backup asks for them, and for class sources."""
 
 from __future__ import annotations
 
@@ -12,7 +13,15 @@ from quorate.messages.skips import Skip
 HISTORY: Final = 2**32 - 3
 """FETCH-BACKUP with the path (HISTORY, part) asks for the interval after its sequence number. Part 0 is the `Interval`.
 The others are slices of the encoded list of its batches; the last is shorter than `PART_BYTES`, and may be empty."""
+SOURCES: Final = 2**32 - 4
+"""FETCH-BACKUP with the path (*path_of_version, part) asks for the encoded list of a class version's files. Its parts
+are numbered from 1."""
 PART_BYTES: Final = 1 << 20
+
+
+def path_of_version(version: str) -> tuple[int, int, int]:
+    """Return the path of a class version, whose id has 16 hex digits."""
+    return SOURCES, int(version[:8], 16), int(version[8:], 16)
 
 
 class Interval(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):

@@ -216,7 +216,7 @@ def agreed_time(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[tuple
         yield needs_reset, f"the agreed time is {ahead / 1e6:.0f} seconds ahead of the replicas' clocks: {remedy}"
 
 
-def _confirmed(reports: Sequence[Sequence[str]], quorums: Quorums) -> list[str]:
+def confirmed(reports: Sequence[Sequence[str]], quorums: Quorums) -> list[str]:
     """Return the names that f + 1 or more replicas report, sorted. At least one of these replicas is correct."""
     counts = Counter(name for names in reports for name in set(names))
     return sorted(name for name, count in counts.items() if count >= quorums.weak)
@@ -224,7 +224,7 @@ def _confirmed(reports: Sequence[Sequence[str]], quorums: Quorums) -> list[str]:
 
 def full_clients(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
     """Yield a note for each client that has reached its connection limit at f + 1 or more replicas."""
-    for name in _confirmed([replica.full_clients for replica in replicas], quorums):
+    for name in confirmed([replica.full_clients for replica in replicas], quorums):
         yield (
             f"{name} is at its limit of connections, so new ones are refused: "
             "use more keys, or raise sessions_per_client with `quorate settings`"
@@ -233,7 +233,7 @@ def full_clients(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]
 
 def suspended_timers(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
     """Yield a note for each method whose timers are suspended at f + 1 or more replicas."""
-    for name in _confirmed([replica.suspended_timers for replica in replicas], quorums):
+    for name in confirmed([replica.suspended_timers for replica in replicas], quorums):
         yield (
             f"the timers of `{name}` are suspended, as one was dropped or skipped: "
             "correct the code, and run `quorate upgrade DIR MODULE`"

@@ -14,7 +14,7 @@ from quorate.client.inspection import NoReport
 from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
 from quorate.monitor.answers import Answer, NoAnswer
-from quorate.monitor.diagnosis import DAY
+from quorate.monitor.diagnosis import DAY, confirmed
 from quorate.runtime.health.hearing import LAG_SECONDS
 from quorate.runtime.health.readiness import LAG_MAX, why_not_voting
 
@@ -28,11 +28,12 @@ async def ask_all(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer
     return await _in_one_configuration(client, lambda: _ask_each(client, timeout))
 
 
-async def class_version_of(client: AsyncClient, timeout: float) -> str | None:
-    """The version of the replicated classes that f + 1 replicas have in force, or None."""
-    versions = [one.class_version for one in await ask_all(client, timeout) if isinstance(one, Answer)]
-    weak = quorums_of(client.configuration.replica_count).weak
-    return next((version for version in versions if version and versions.count(version) >= weak), None)
+async def class_versions_of(client: AsyncClient, timeout: float) -> tuple[str | None, list[str]]:
+    """The version of the replicated classes that f + 1 replicas have in force, or None, and those that f + 1 store."""
+    answers = [one for one in await ask_all(client, timeout) if isinstance(one, Answer)]
+    quorums = quorums_of(client.configuration.replica_count)
+    in_force = confirmed([[one.class_version] for one in answers if one.class_version], quorums)
+    return min(in_force, default=None), confirmed([one.class_versions for one in answers], quorums)
 
 
 async def _ask_each(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:

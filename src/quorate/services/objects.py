@@ -121,6 +121,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """The versions of the classes; None if they come with Quorate."""
         return self._versions
 
+    def class_sources(self) -> Mapping[str, bytes]:
+        """The archived files of the versions, by name."""
+        return {} if self._versions is None else self._versions.archive.held
+
     def load_version(self) -> None:
         """Load the version in force before a call needs it, or set `version_trouble`."""
         with suppress(NotReady):

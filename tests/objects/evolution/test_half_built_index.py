@@ -48,6 +48,7 @@ def restored(shop, name):
     return found.service.inner
 
 
+@pytest.mark.usefixtures("replicas_in_process")
 def test_it_survives_a_state_transfer_a_restore_and_restarts(bank_of, tmp_path, monkeypatch):
     monkeypatch.setattr(sorted_map, "INDEXED_PER_CALL_MAX", 10)
     monkeypatch.setattr(indexing, "ENTRIES_PER_TICK", 3)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from quorate.client.backups import Pieces
 from quorate.errors import PermissionDenied, RequestTimeout
-from quorate.messages.access import Accepted, Mark, decode_result, encode_access
+from quorate.messages.access import Accepted, AccessOperation, AccessResult, Mark, decode_result, encode_access
 from quorate.messages.codec import decode_envelope
 from quorate.messages.protocol import FetchBackup
 from quorate.messages.tree import Path as TreePath
@@ -26,14 +26,17 @@ class FakeAccess:
         self._timestamp = 1000
         self.marks: list[int] = []
 
-    async def mark(self) -> int:
+    def execute(self, operation: AccessOperation) -> AccessResult:
         self._timestamp += 1
         group = self._group
-        group.submit(group.request((encode_access(Mark()),), 0, self._timestamp, self._client), 0)
+        group.submit(group.request((encode_access(operation),), 0, self._timestamp, self._client), 0)
         results = [reply.results for _, reply in group.replies if reply.timestamp == self._timestamp]
         if not results:
             raise PermissionDenied("this client is no administrator")
-        accepted = decode_result(results[0][0] or b"")
+        return decode_result(results[0][0] or b"")
+
+    async def mark(self) -> int:
+        accepted = self.execute(Mark())
         assert isinstance(accepted, Accepted)
         self.marks.append(accepted.sequence_number)
         return accepted.sequence_number

@@ -15,7 +15,10 @@ from click.testing import CliRunner, Result
 from quorate.admin import backups
 from quorate.cli.main import cli
 from quorate.config import Settings
-from quorate.folders.folder import render_configuration
+from quorate.core.ports import Context
+from quorate.folders.folder import load_replica, render_configuration
+from quorate.messages.access import Accepted, AccessOperation
+from quorate.runtime.disk.durability import find
 from quorate.services.loading import load_service
 from quorate.storage.history import HistoryLog
 from support.core.backup_client import FakeClient
@@ -41,14 +44,18 @@ class Shop:
         self.group.submit(self.group.request(operations, self._session, self._timestamp, 1), 0)
         return self.group.core(0).last_executed
 
+    def administer(self, operation: AccessOperation) -> None:
+        """Execute an operation as the administrator."""
+        assert isinstance(self.client.access.execute(operation), Accepted)
+
     def back_up(self, *options: str, code: int = 0) -> Any:
         for replica in range(4):  # as if time had passed
             self.group.core(replica).pins.clear()
             self.group.core(replica).answered_bytes.clear()
         with patch.multiple(
             backups,
-            connect=lambda folder: nullcontext(self.client),
-            class_version_of=AsyncMock(return_value=getattr(self.group.services[0], "version_in_force", None)),
+            connect=lambda folder, timeout: nullcontext(self.client),
+            class_versions_of=AsyncMock(return_value=(getattr(self.group.services[0], "version_in_force", None), [])),
             load_requester=lambda *_: (key_pair(200), self.group.configuration),
         ):
             words = ("backup", self.keys.parent, self.folder, *(options or ["--incremental"]), "--json")
@@ -60,6 +67,18 @@ class Shop:
 
     def history(self, *options: object, code: int = 0) -> list[Any]:
         return list(map(json.loads, self.run("history", "--json", *options, code=code).stdout.splitlines()))
+
+    def spans(self, code: int = 0) -> list[tuple[int, int]]:
+        return [
+            (one["first"], one["last"]) for one in json.loads(self.run("verify", "--json", code=code).stdout)["spans"]
+        ]
+
+    def restored_total(self, name: str, *options: object) -> int:
+        """Restore a counter into a new folder, and return its value."""
+        self.run("restore", past := self.folder.with_name(name), *options)
+        found = find(load_replica(past / "replica-0"))
+        found.keeper.close()
+        return int(found.service.execute(b"get", Context(b"", 0, b"", 0)))
 
 
 def _invoke(words: tuple[object, ...], code: int) -> Result:

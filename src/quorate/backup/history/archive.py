@@ -1,132 +1,150 @@
-"""A folder of backups and increments, and the spans of history that they can restore."""
+"""Judges a folder of backups and increments: which files are usable, and what they can restore.
+
+Every command that reads such a folder asks `Archive`.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
+from functools import cached_property, partial
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
+from quorate.backup.classes import refuse_lacking
 from quorate.backup.file import BackupReader
-from quorate.backup.history.increment import IncrementReader
+from quorate.backup.history.parts import Part, open_part, read_part
+from quorate.backup.history.verified import VerifiedFiles
 from quorate.backup.rotation import FULL, files_in
-from quorate.backup.verification import (
-    Anchor,
-    anchor_at,
-    anchor_of,
-    check_signatures,
-    compare,
-    open_as,
-    open_backup,
-)
+from quorate.backup.verification import Anchor, OtherCluster, anchor_at, anchor_of
 from quorate.errors import BackupRefused, ConfigurationError
-from quorate.objects.code.archive import version_of
+from quorate.objects.code.archive import file_name
+from quorate.wording import counted
 
 Report = Callable[[float, str], None]
 """Shows progress: the share that is done, and of what."""
-
-
-class Point(NamedTuple):
-    """A place in a cluster's history. Sequence numbers alone are ambiguous, as a restore uses them again."""
-
-    incarnation: str
-    number: int
-    seed: bytes
-
-
-class Part(NamedTuple):
-    """One file of a folder. A full backup starts where it ends."""
-
-    path: Path
-    start: Point
-    end: Point
-    time: int
-    """The agreed time at its end."""
-    digest: bytes
-    """The certified digest at its end."""
-
-    @property
-    def is_full(self) -> bool:
-        """Whether it holds a state, rather than batches."""
-        return self.path.suffix == FULL
-
-
 Span = Sequence[Part]
 """A full backup, and the files that follow it without a gap."""
 
 
-def read_part(path: Path, anchor: Anchor, tell: Callable[[float], None] | None = None) -> tuple[Part, BackupReader]:
-    """Check a file's signatures, and return it with its closed reader. With *tell*, which gets the share that was read,
-    check every byte. Raises BackupRefused and ConfigurationError."""
-    with open_as(BackupReader if path.suffix == FULL else IncrementReader, path) as reader:
-        compare(reader, anchor.configuration, anchor.folder or "the fingerprint")
-        if check_signatures(reader, anchor)[1] is not None:
-            raise reader.refused("it was made from replicas' folders: verify and restore it by its own name")
-        start = end = Point(reader.configuration.incarnation, reader.description.sequence_number, reader.tables.seed)
-        if isinstance(reader, IncrementReader):
-            first = reader.read_interval()
-            start = Point(end.incarnation, first.after, first.seed)
-        if tell is not None:
-            for _ in reader.batches(first) if isinstance(reader, IncrementReader) else reader.leaves():
-                tell(reader.position / reader.size)
-    return Part(path, start, end, reader.tables.time, reader.description.digest), reader
-
-
 class Archive:
-    """Reads the headers of a folder's files, or if *is_thorough* all their bytes. Raises ConfigurationError."""
+    """Reads the headers of a folder's files, or if *is_thorough* all their bytes. Files that *verified* knows are not
+    read again. Raises ConfigurationError."""
 
-    def __init__(self, folder: Path, anchor: Anchor, report: Report, *, is_thorough: bool = False) -> None:
+    def __init__(
+        self,
+        folder: Path,
+        anchor: Anchor,
+        report: Report = lambda share, what: None,
+        *,
+        is_thorough: bool = False,
+        verified: VerifiedFiles | None = None,
+    ) -> None:
         self.folder: Final = folder
         self.anchor: Final = anchor
         self.report: Final = report
+        self.files: Final = files_in(folder, anchor.configuration.cluster_id)
+        """The files whose names are those of this cluster, usable or not."""
+        self.parts: Final[list[Part]] = []
+        """The intact files, even if they are cut off from their full backup."""
         self.spans: Final[list[list[Part]]] = []
-        self.problems: Final[list[str]] = []
-        """Why files are unusable."""
-        self.sources: Final[set[bytes]] = set()
-        """The versions of the replicated classes in all files."""
-        self.chains: Final[dict[str, tuple[bytes, ...]]] = {}
-        """The latest chain of configurations, by incarnation."""
-        self._versions: Final[set[str | None]] = set()
-        paths, previous = _files(folder), None
-        for done, path in enumerate(paths):
+        self._problems: Final[dict[Path, str]] = {}
+        self._foreign: Final = dict.fromkeys(set(files_in(folder)) - set(self.files), "")
+        for done, path in enumerate(self.files):
 
             def tell(share: float, done: int = done) -> None:
-                report((done + share) / len(paths), "verifying")
+                report((done + share) / len(self.files), "verifying")
 
             tell(0)
+            read = partial(read_part, path, anchor, tell if is_thorough else None)
             try:
-                part, reader = read_part(path, anchor, tell if is_thorough else None)
+                self._add(read() if verified is None else verified.recall(path, read))
+            except OtherCluster as error:
+                self._foreign[path] = str(error)
             except (BackupRefused, ConfigurationError) as error:
-                self.problems.append(str(error))
-                continue
-            self.sources.update(reader.supplement.sources)
-            self._versions.add(reader.supplement.first_version)
-            self.chains[part.end.incarnation] = reader.configuration.chain
-            if self.spans and self.spans[-1][-1].end == part.start:
-                self.spans[-1].append(part)
-            elif part.is_full:
-                self.spans.append([part])
-            elif part.start != previous:  # one message for a whole run of increments
-                self.problems.append(f"{path}: no usable file ends at batch {part.start.number}, where it begins")
-            previous = part.end
+                self._problems[path] = str(error)
+
+    def _add(self, part: Part) -> None:
+        if self.spans and self.spans[-1][-1].end == part.start:
+            self.spans[-1].append(part)
+        elif part.is_full:
+            self.spans.append([part])
+        elif not self.parts or part.start != self.parts[-1].end:  # one message for a whole run of increments
+            self._problems[part.path] = (
+                f"{part.path}: no usable file ends at batch {part.start.number}, where it begins"
+            )
+        self.parts.append(part)
 
     @property
-    def lacking_versions(self) -> list[str]:
-        """The class versions that were in force when a file was made, and whose source is in no file."""
-        return sorted(filter(None, self._versions - set(map(version_of, self.sources))))
+    def problems(self) -> list[str]:
+        """Why files are unusable."""
+        return list(self._problems.values())
+
+    @property
+    def notes(self) -> list[str]:
+        """What else the operator should know."""
+        if not self._foreign:
+            return []
+        return [
+            f"{counted(len(self._foreign), 'file')} of another or an earlier cluster, such as {max(self._foreign).name}"
+            ", cannot be used with these keys"
+        ]
+
+    @property
+    def incarnations(self) -> list[str]:
+        """Those of the spans, oldest first."""
+        return list(dict.fromkeys(span[0].end.incarnation for span in self.spans))
+
+    def latest(self) -> Span:
+        """Return the last full backup and all files after it. Raises BackupRefused unless they form one span."""
+        if not self.files:
+            raise BackupRefused(f"{self.folder} has no backup of the cluster {self.anchor.configuration.cluster_id}")
+        paths = self.files[max((at for at, path in enumerate(self.files) if path.suffix == FULL), default=0) :]
+        span = self.spans[-1][-len(paths) :] if self.spans else []
+        if [part.path for part in span] != paths:
+            reasons = self._problems | self._foreign
+            raise BackupRefused(next(reasons[path] for path in (*paths, *reversed(self.files)) if path in reasons))
+        return span
+
+    def lacking_versions(self, parts: Span | None = None) -> list[str]:
+        """The class versions that *parts* need, or else any span, and whose source is in no file."""
+        needed = {version for span in ([parts] if parts else self.spans) for part in span for version in part.needs}
+        return sorted(needed.difference(*(part.sources for part in self.parts)))
+
+    def require_complete(self) -> Span:
+        """Return `latest`. Raises BackupRefused unless every file is usable, and no class version is lacking."""
+        if problems := self.problems:
+            raise BackupRefused(problems[0])
+        refuse_lacking(self.folder, self.lacking_versions())
+        return self.latest()
+
+    @cached_property
+    def sources(self) -> tuple[bytes, ...]:
+        """The files of all class versions in the folder."""
+        return self.sources_of({version for part in self.parts for version in part.sources})
+
+    def sources_of(self, versions: Collection[str]) -> tuple[bytes, ...]:
+        """The files of these class versions, each from the newest backup that has it."""
+        wanted, files = set(versions), list[bytes]()
+        for part in reversed(self.parts):
+            if found := wanted & part.sources:
+                files += (one for one in self.header_of(part).supplement.sources if Path(file_name(one)).stem in found)
+                wanted -= found
+        return tuple(sorted(files))
+
+    def header_of(self, part: Part) -> BackupReader:
+        """Check a file's signatures again, and return its closed reader."""
+        with open_part(part.path, self.anchor) as reader:
+            return reader
 
 
 def anchor_for(folder: Path, keys: Path | None, fingerprint: str | None) -> Anchor:
-    """Build the trust anchor for a folder. The fingerprint may be that of any of its full backups."""
-    if keys is not None:
-        return anchor_at(keys)
-    for path in _files(folder):
-        with suppress(BackupRefused, ConfigurationError), open_backup(path) as reader:
-            return anchor_of(reader, None, fingerprint)
-    raise ConfigurationError(f"{folder}: give its cluster's --keys, or the --fingerprint of one of its full backups")
-
-
-def _files(folder: Path) -> list[Path]:
+    """Build the trust anchor for a folder. The fingerprint may be that of any of its files."""
     if not (paths := files_in(folder)):
         raise ConfigurationError(f"{folder} has no backups: name the folder of `quorate backup --incremental`")
-    return paths
+    if keys is not None:
+        return anchor_at(keys)
+    for path in paths:
+        with suppress(BackupRefused, ConfigurationError), open_part(path) as reader:
+            return anchor_of(reader, None, fingerprint)
+    raise ConfigurationError(f"{folder}: give its cluster's --keys, or the --fingerprint of one of its full backups")

@@ -5,26 +5,21 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import defaultdict
-from contextlib import suppress
-from typing import BinaryIO, Final
+from functools import partial
+from typing import BinaryIO
 
 from msgspec import DecodeError, msgpack
 
 from quorate.auth.keys import KeyPair
+from quorate.backup.fetching import ATTEMPTS, Fetcher
 from quorate.backup.file import BackupReader, Description
-from quorate.backup.history.archive import Point
 from quorate.backup.history.increment import IncrementWriter
-from quorate.backup.live import ANSWER_SECONDS, PAUSE_SECONDS, LiveBackup
+from quorate.backup.history.parts import Point
+from quorate.backup.live import PAUSE_SECONDS, LiveBackup
 from quorate.core.log import open_batch
 from quorate.core.tables import TablesSnapshot, next_seed
-from quorate.errors import MalformedMessage, QuorateError, RequestFailed
-from quorate.messages.history import HISTORY, PART_BYTES, Interval
-from quorate.messages.protocol import BackupAnswer
-
-_ATTEMPTS: Final = 3
-"""Number of attempts per interval before it counts as lost. A faulty replica may stay silent for ever."""
-_PARTS_MAX: Final = 1024
-"""Maximum number of parts per interval (1 GiB), so that a faulty replica cannot fill the collector's memory."""
+from quorate.errors import MalformedMessage, QuorateError
+from quorate.messages.history import HISTORY, Interval
 
 
 class Gap(QuorateError):
@@ -80,12 +75,16 @@ class Collector(LiveBackup):
 
     async def _fetch_interval(self, after: int, seconds: defaultdict[int, float]) -> tuple[Interval, list[bytes]]:
         """Fetch the batches from the replica that has taken the fewest *seconds* so far, to avoid slow ones."""
-        for _ in range(_ATTEMPTS):
-            if (agreed := await self._agreed_header(after)) is not None:
-                interval, holders = agreed
+        fetcher = Fetcher(self._client, self._nonce, partial(self._advance, f"collecting the batches after {after:,}"))
+        for _ in range(ATTEMPTS):
+            if (agreed := await fetcher.agreed(partial(fetcher.part, after, (HISTORY, 0)))) is not None:
+                try:
+                    interval, holders = msgpack.decode(agreed[0], type=Interval), agreed[1]
+                except DecodeError:
+                    break
                 for replica in sorted(self._believable(), key=lambda one: (one not in holders, seconds[one])):
                     began = time.monotonic()
-                    body = await self._fetch_body(replica, after)
+                    body = await fetcher.joined(after, (HISTORY,), replica)
                     seconds[replica] += time.monotonic() - began
                     if body is not None:
                         if batches := _verified(interval, body):
@@ -97,43 +96,3 @@ class Collector(LiveBackup):
             f"too few replicas have the batches after {after}; if history was on, collect more often or raise "
             "history_bytes"
         )
-
-    async def _agreed_header(self, after: int) -> tuple[Interval, list[int]] | None:
-        """Return the header that f + 1 replicas send, and these replicas."""
-
-        async def ask(replica: int) -> tuple[int, bytes | None]:
-            return replica, await self._fetch_part(replica, after, 0)
-
-        senders = defaultdict[bytes | None, list[int]](list)
-        tasks = [asyncio.create_task(ask(replica)) for replica in range(self._configuration.replica_count)]
-        try:
-            for answer in asyncio.as_completed(tasks):
-                replica, header = await answer
-                senders[header].append(replica)
-                if header is not None and len(senders[header]) == self._quorums.weak:
-                    with suppress(DecodeError):
-                        return msgpack.decode(header, type=Interval), senders[header]
-        finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.wait(tasks)
-        return None
-
-    async def _fetch_body(self, replica: int, after: int) -> bytes | None:
-        parts: list[bytes] = []
-        while len(parts) < _PARTS_MAX and (part := await self._fetch_part(replica, after, len(parts) + 1)) is not None:
-            parts.append(part)
-            if len(part) != PART_BYTES:
-                return b"".join(parts)
-            self._advance(f"collecting the batches after {after:,}")
-        return None
-
-    async def _fetch_part(self, replica: int, after: int, part: int) -> bytes | None:
-        with suppress(RequestFailed):
-            for _ in range(_ATTEMPTS):
-                paths = ((HISTORY, part),)
-                pieces = await self._client.fetch_backup(replica, self._nonce, after, paths, ANSWER_SECONDS)
-                if pieces.answer != BackupAnswer.BUSY:
-                    return pieces.data[0] if pieces.data else None
-                await asyncio.sleep(PAUSE_SECONDS)
-        return None

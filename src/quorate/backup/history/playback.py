@@ -9,14 +9,14 @@ import gc
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
-from typing import NamedTuple
 
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes, stored
-from quorate.backup.history.archive import Archive, Part, Span, read_part
+from quorate.backup.history.archive import Archive, Span
 from quorate.backup.history.increment import IncrementReader
+from quorate.backup.history.parts import Part, read_part
 from quorate.backup.replay import Executor, State
-from quorate.backup.restore import Restorer, load_backup
+from quorate.backup.restore import Choices, Restorer, load_backup
 from quorate.backup.verification import Summary, open_as, open_backup
 from quorate.config import Settings
 from quorate.core.guard import Skipping
@@ -25,26 +25,6 @@ from quorate.core.ports import Service
 from quorate.errors import BackupRefused
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
-
-
-class Moment(NamedTuple):
-    """The start of a batch, given by its sequence number or else by a time."""
-
-    number: int | None = None
-    time: int = 0
-    incarnation: str = ""
-    """The first digits of the incarnation; empty for any."""
-    place: int | None = None
-    """The place of one operation in the batch."""
-
-    def is_after(self, number: int, time: int) -> bool:
-        """Whether the batch with this number and agreed time comes before the moment."""
-        return time < self.time if self.number is None else number < self.number
-
-    def shorten(self, span: Span) -> Span:
-        """Return *span* from its last full backup before the moment."""
-        bases = (at for at, part in enumerate(span) if part.is_full and self.is_after(part.end.number, part.time))
-        return span[max(bases, default=0) :]
 
 
 class Playback:
@@ -61,7 +41,7 @@ class Playback:
         self.module = None
         """The module of the replicated classes, if it had to be written to the current folder."""
         if unpacks or classes.module_of(configuration.service) is None:
-            self.module = classes.unpack(configuration.service, sorted(archive.sources), self.summary.version)
+            self.module = classes.unpack(configuration.service, archive.sources, self.summary.version)
         service = self._new_service(configuration.settings) if filling is None else filling.service
         self.executor = Executor(configuration, service, state, self._new_service)
 
@@ -69,7 +49,7 @@ class Playback:
         service = load_service(self.summary.configuration.service, settings)
         if isinstance(service, ObjectsService):
             # The state must not name the version before the replicas' did, or its digest would differ.
-            classes.begin_with(service, sorted(self._archive.sources), None, adopts=False)
+            classes.begin_with(service, self._archive.sources, None, adopts=False)
             service.first_version = self.summary.version or service.first_version
         return service
 
@@ -99,44 +79,40 @@ class Playback:
 
 
 class PastRestorer(Restorer):
-    """Restores the state before *moment*. *span* runs from a full backup to the file that has the moment."""
+    """Restores the state after the batch *last*. *span* runs from a full backup to the file that has that batch."""
 
-    def __init__(self, archive: Archive, span: Span, moment: Moment, passphrase_of: PassphraseSource) -> None:
-        reader = read_part(span[0].path, archive.anchor)[1]
-        super().__init__(reader, archive.anchor, lambda position: None, passphrase_of)
-        self._archive, self._span, self._moment = archive, span, moment
-        self._origin, self._sources = str(archive.folder), tuple(sorted(archive.sources))
-        self._chain = archive.chains[span[0].end.incarnation]
-        self.last, self.last_time = span[-1].end.number, span[-1].time
+    def __init__(
+        self, archive: Archive, span: Span, last: int, passphrase_of: PassphraseSource, choices: Choices | None = None
+    ) -> None:
+        super().__init__(archive.header_of(span[0]), archive.anchor, lambda position: None, passphrase_of, choices)
+        self._archive, self._span = archive, span
+        newest = next(part for part in reversed(archive.parts) if part.end.incarnation == span[0].end.incarnation)
+        self.origin, self.sources = str(archive.folder), archive.sources
+        self._chain = archive.header_of(newest).configuration.chain
+        self.last, self.last_time = last, span[-1].time
         """The number and time of the last batch that is restored."""
 
     def filling(self, near: Path) -> AbstractContextManager[stored.Filling | None]:
-        """Find and verify the moment first. That takes a replay of its own, which runs on to a certified state."""
-        if not self._moment.is_after(self.last, self.last_time):
+        """Verify the batches first. That takes a replay of its own, which runs on to a certified state."""
+        if self.last < self._span[-1].end.number:
             with super().filling(near) as filling:
-                self._locate(self._playback(filling))
+                self._replay(filling, self._span[-1].end.number)
             gc.collect()  # two states need not fit in memory
         return super().filling(near)
 
-    def _playback(self, filling: stored.Filling | None) -> Playback:
+    def _replay(self, filling: stored.Filling | None, last: int) -> Playback:
         playback = Playback(self._archive, self._span, filling, unpacks=True)
         self._module = self._module or playback.module
-        return playback
-
-    def _locate(self, playback: Playback) -> None:
-        self.last, self.last_time = self._span[0].end.number, self._span[0].time
         for number, batch, skips in playback.steps():
+            if number > last:
+                break
             playback.executor.step(batch, skips)
-            if number == self.last + 1 and self._moment.is_after(number, playback.executor.time):
-                self.last, self.last_time = number, playback.executor.time
+        return playback
 
     def state(self, filling: stored.Filling | None = None) -> tuple[Summary, State]:
         """Return the summary of the full backup, and the state after the batch `last`."""
-        playback = self._playback(filling)
-        for number, batch, skips in playback.steps():
-            if number > self.last:
-                break
-            playback.executor.step(batch, skips)
+        playback = self._replay(filling, self.last)
+        self.last_time = playback.executor.clock
         service, version = playback.executor.service, playback.summary.version
         if isinstance(service, ObjectsService) and version and service.version_in_force is None:
             service.adopt(version)

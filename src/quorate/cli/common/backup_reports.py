@@ -7,7 +7,7 @@ from typing import Final
 
 from quorate.admin.standing import describe_group
 from quorate.backup.certificate import fingerprint
-from quorate.backup.history.archive import Part
+from quorate.backup.history.parts import Part
 from quorate.backup.live import Result
 from quorate.backup.restore import Restored
 from quorate.backup.rotation import FULL
@@ -54,7 +54,7 @@ def report_backup(
         say(f"  {_replicas(liars)} sent data that does not match the signed checkpoint: see `quorate status`")
     for remark in (*result.remarks, *(f"{old} was removed" for old in removed if old.suffix == FULL)):
         say(f"note: {remark}")
-    warn(summary, lacks_classes=True)
+    warn(summary)
 
 
 def is_all_certified(summary: Summary) -> bool:
@@ -72,14 +72,10 @@ def vouchers(summary: Summary) -> str:
     return f"its checkpoint is signed by {_replicas(summary.signers)}; {folders} vouch for what follows it"
 
 
-def warn(summary: Summary, lacks_classes: bool) -> None:
-    """Print what a backup may lack."""
+def warn(summary: Summary) -> None:
+    """Print which operations a backup may lack."""
     if summary.may_be_missing is not None:
         say(f"WARNING: {summary.may_be_missing}")
-    service = summary.configuration.service
-    for version in summary.lacking_versions if lacks_classes else ():
-        remedy = "copy a replica's `versions` into the client's folder or a rescued one, and back up again"
-        say(f"WARNING: it lacks version {version} of {service}.py: {remedy}. An auditor's backup never has sources")
 
 
 def print_summary(summary: Summary, anchor: Anchor, is_all_used: bool) -> None:
@@ -132,7 +128,7 @@ def print_next_steps(restored: Restored, is_new: bool) -> None:
         say(f"  {folder}  replica {replica_id} at {member.address}; start it: quorate replica {folder}")
     taken = "cluster.toml and authority.pem" if restored.has_new_authority else "cluster.toml"
     say(f"Clients and gateways keep their other files, and take the new {taken} from {cluster.client()}.")
-    warn(restored.summary, lacks_classes=False)
+    warn(restored.summary)
     for number in restored.skipped:
         say(f"WARNING: --skip left out batch {number}: if it was acknowledged, what it did is missing")
 

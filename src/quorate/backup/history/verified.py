@@ -1,0 +1,64 @@
+"""Remembers which files of a folder `quorate backup` has read in full, so that a run reads only what has changed.
+
+As in rsync, a file counts as unchanged while its size and modification time are. No other command trusts this record.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from msgspec import DecodeError, msgpack
+
+import quorate
+from quorate.backup.history.parts import Part
+from quorate.backup.verification import OtherCluster
+from quorate.config import ClusterConfiguration
+from quorate.errors import BackupRefused
+
+_Verdicts = dict[tuple[str, int, int], Part | str]
+"""A summary or the damage, by a file's name, size and modification time."""
+
+
+class VerifiedFiles:
+    """The record in *folder*. It starts empty if it is unreadable, or was made with other keys or another release."""
+
+    def __init__(self, folder: Path, configuration: ClusterConfiguration) -> None:
+        self._path: Final = folder / f".{configuration.cluster_id[:8]}.verified"
+        self._judge: Final = f"{quorate.__version__} {configuration.incarnation}"
+        self._verdicts: _Verdicts = {}
+        with suppress(OSError, DecodeError, KeyError):
+            record = msgpack.decode(
+                self._path.read_bytes(), type=dict[str, _Verdicts], dec_hook=lambda _, name: Path(name)
+            )
+            self._verdicts = record[self._judge]
+
+    def recall(self, path: Path, read: Callable[[], Part]) -> Part:
+        """Return or raise what *read* did for this file. Call it if the file is new or has changed."""
+        if (key := _key_of(path)) not in self._verdicts:
+            try:
+                self._verdicts[key] = read()
+            except OtherCluster:
+                raise
+            except BackupRefused as error:  # or a large damaged file would be read in every run
+                self._verdicts[key] = str(error)
+        if isinstance(verdict := self._verdicts[key], str):
+            raise BackupRefused(verdict)
+        return verdict._replace(path=path)
+
+    def save(self) -> None:
+        """Write the verdicts on the files that still exist. If that fails, the next run only takes longer."""
+        kept = {key: verdict for key, verdict in self._verdicts.items() if key == _key_of(self._path.parent / key[0])}
+        with suppress(OSError):
+            self._path.unlink(missing_ok=True)  # it may be another user's
+            self._path.write_bytes(msgpack.encode({self._judge: kept}, enc_hook=lambda path: path.name))
+
+
+def _key_of(path: Path) -> tuple[str, int, int]:
+    try:
+        status = path.stat()
+    except OSError:
+        return path.name, -1, -1
+    return path.name, status.st_size, status.st_mtime_ns
