@@ -59,6 +59,7 @@ def test_a_short_run(tmp_path: Path) -> None:
     assert sum(verdict["faults"].values()) > 0
     assert verdict["operations"] > 0
     assert verdict["restores"] == 1
+    assert "the time was set back" in run.stderr
     assert "from the increments" in run.stderr
     reason = namespaces.why_not()
     assert bool(reason) == bool(verdict["why_skipped"])

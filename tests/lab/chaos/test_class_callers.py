@@ -28,10 +28,9 @@ Fault = Callable[["Replicas", bytes], bytes]
 class Replicas:
     """Satisfies what the callers need of a client. *fault* executes an operation in its own way."""
 
-    configuration = SimpleNamespace(state_format=STATE_FORMAT)
-
     def __init__(self, fault: Fault, service: str = "objects") -> None:
         self.service: Any = load_service(service)
+        self.configuration = SimpleNamespace(state_format=STATE_FORMAT, incarnation="first")
         self.asked = 0
         self.fault = fault
 
@@ -40,6 +39,10 @@ class Replicas:
         answer = self.service.execute(operation, context)
         assert isinstance(answer, bytes)
         return answer
+
+    def restore(self) -> None:
+        self.service.raise_token_floor(10**15 + self.asked)
+        self.configuration.incarnation = f"restored at {self.asked}"
 
     async def submit(self, operation: bytes, seconds: float, only_reads: bool) -> bytes:
         await asyncio.sleep(0)
@@ -147,9 +150,25 @@ def test_an_answer_that_depends_on_the_time_is_not_judged() -> None:
     assert not expected.is_foreseeable
 
 
-def test_a_token_is_not_judged_as_a_restore_raises_it() -> None:
-    put = encode_all([Call("quorate.Queue", "x", "put", msgspec.Raw(encode(["job"])))], ())
-    assert ObjectModel("quorate.Queue", "x", "objects").answer(put) is None
+@pytest.mark.parametrize("loses_a_put", [False, True])
+def test_a_queue_is_judged_although_restores_raise_its_ids(loses_a_put: bool) -> None:
+    replicas: Any = Replicas(honest)
+    callers = ClassCallers({"client": (replicas, 1.0)}, "objects", seed=5)
+    queue = ObjectModel("quorate.Queue", "x", "objects")
+    callers._objects.append(queue)
+    callers._sample = lambda kind, name: encode_all([Call(kind, name, "put", msgspec.Raw(encode(["job"])))], ())
+
+    async def run() -> list[str]:
+        for _ in range(3):
+            await callers._call_object("client", queue)
+            replicas.restore()
+        await callers._call_object("client", queue)
+        if loses_a_put:
+            queue.sent.append(queue.sent[-1]._replace(invoked=now()))
+        return (await callers.check_copy(replicas, now() + 1, now() + 2))[1]
+
+    assert bool(asyncio.run(run())) == loses_a_put
+    assert (callers.problems, queue.is_foreseeable) == ([], True)
 
 
 def test_other_services_are_refused() -> None:

@@ -273,7 +273,7 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
             work = CombinedWorkload([work, await _fill(terms, clients[-1], progress)])
         if terms.has_changes and not terms.has_default_settings:
             increments = Increments(machines, folder / "cluster", callers, terms.seed, partial(progress.tell, 0))
-            await increments.collect()
+            await increments.begin_with_wrong_clocks()
             work = CombinedWorkload([work, increments])
         course = ChaosRun(machines, clients[0], work, progress.tell)
         try:

@@ -4,13 +4,14 @@ Each object has one caller, which makes its calls sequentially. A local instance
 the replicas' results. After a call with an unknown outcome, which may still execute, the caller moves to a new object.
 A final call on each object checks that every acknowledged call took effect exactly once.
 
-Results that depend on time, randomness, the caller, a timer, a restore or other objects cannot be predicted. After such
-a result, the object is no longer checked.
+Results that depend on time, randomness, the caller, a timer or other objects cannot be predicted. After such a result,
+the object is no longer checked. A restore raises all tokens, so the models learn their lower bound from the cluster.
 """
 
 from __future__ import annotations
 
 import asyncio
+import itertools
 from collections.abc import Collection, Iterator, Sequence
 from random import Random
 from typing import Final, NamedTuple
@@ -25,7 +26,7 @@ from quorate.lab.attack.callers import now
 from quorate.lab.chaos.history import OperationRecord
 from quorate.lab.chaos.workload import BURST_SHARE, PATIENCE_SECONDS, BaseWorkload, patient_among
 from quorate.messages.access import Grant
-from quorate.objects.calls import decode_calls, encode_plain
+from quorate.objects.calls import Call, Returned, decode_answer, decode_calls, encode, encode_plain
 from quorate.objects.idempotency import KEEP_SECONDS_MAX, with_key, without_key
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
@@ -46,6 +47,7 @@ _CONTEXTS: Final = (Context(b"a" * 32, 10**15, b"a" * 32, 1), Context(b"b" * 32,
 
 class _Sent(NamedTuple):
     operation: bytes
+    token_floor: int
     invoked: int
     returned: int | None = None
 
@@ -67,11 +69,12 @@ class ObjectModel:
         self._service = service
         self._replicas = [_classes(service) for _ in _CONTEXTS]
         self._replicas[0].authority.find = lambda key: Grant(key, "caller", owner="owner")  # only some keys have one
-        self._replicas[0].raise_token_floor(_CONTEXTS[0].time)  # as a restore does
 
-    def answer(self, operation: bytes) -> bytes | None:
+    def answer(self, operation: bytes, token_floor: int = 0) -> bytes | None:
         """Apply a call and return the expected answer, or None once the object has become unpredictable."""
         self.calls += 1
+        for replica in self._replicas:
+            replica.raise_token_floor(token_floor)
         answers = {
             replica.execute(operation, context) for replica, context in zip(self._replicas, _CONTEXTS, strict=True)
         }
@@ -79,17 +82,17 @@ class ObjectModel:
         self.is_foreseeable = self.is_foreseeable and len(answers) == 1 and is_alone
         return answers.pop() if self.is_foreseeable else None
 
-    def last_answers(self, operation: bytes) -> set[bytes | None]:
+    def last_answers(self, operation: bytes, token_floor: int) -> set[bytes | None]:
         """Return the valid answers to the final call: with and without the call whose outcome is unknown."""
         if self.doubtful is None:
-            return {self.answer(operation)}
+            return {self.answer(operation, token_floor)}
         for replica in self._replicas:
             replica.table.freeze(0)
-        without = self.answer(operation)
+        without = self.answer(operation, token_floor)
         for replica in self._replicas:
             replica.revert()
-        self.answer(self.doubtful)
-        return {without, self.answer(operation)}
+        self.answer(self.doubtful, self.sent[-1].token_floor)
+        return {without, self.answer(operation, token_floor)}
 
     def states_between(self, since: int, until: int) -> Iterator[ObjectModel]:
         """Yield a new model for each state that the object may have had in that period."""
@@ -99,7 +102,7 @@ class ObjectModel:
         for calls in prefixes | {tuple(call for call in one if call.returned is not None) for one in prefixes}:
             model = ObjectModel(self.kind, self.name, self._service)
             for call in calls:
-                model.answer(call.operation)
+                model.answer(call.operation, call.token_floor)
             yield model
 
 
@@ -123,6 +126,9 @@ class ClassCallers(BaseWorkload):
         self._random = Random(f"calls {seed}")
         self._objects: list[ObjectModel] = []
         self._records: list[OperationRecord] = []
+        self._token_floors: dict[str, int] = {}
+        """By incarnation."""
+        self._probes = itertools.count()
         self.problems: list[str] = []
 
     @property
@@ -145,26 +151,27 @@ class ClassCallers(BaseWorkload):
     async def read_all(self) -> None:
         """Make a final call on every object, and check its answer."""
         caller = next(iter(self._clients))
+        floor = await self._token_floor(self._clients[caller][0])
         for expected in self._objects:
             operation, invoked = self._sample(expected.kind, expected.name), now()
             answers: set[bytes | None] = {None}
             if expected.is_foreseeable:
-                answers = expected.last_answers(operation)
+                answers = expected.last_answers(operation, floor)
             while (answer := await self._ask(caller, "the end", operation)) is None:
                 await asyncio.sleep(_THINK_SECONDS)
-            expected.sent.append(_Sent(operation, invoked, now()))
+            expected.sent.append(_Sent(operation, floor, invoked, now()))
             self._compare(expected, operation, answer, answers)
 
     async def check_copy(self, client: AsyncClient, since: int, until: int) -> tuple[int, list[str]]:
         """Check that every object of a restored copy answers like a state that it may have had in that period.
 
         Return the number of objects that could be judged, and the problems. The calls change the copy."""
-        judged, problems = set(), []
+        judged, problems, floor = set(), [], await self._token_floor(client)
         for one in self._objects:
             models = list(one.states_between(since, until))
             samples = [self._sample(one.kind, one.name) for _ in range(_COPY_CALLS)]
             for operation in (*samples, *(call.operation for call in one.sent)):  # its own calls reach all its keys
-                if None in (answers := [model.answer(operation) for model in models]):
+                if None in (answers := [model.answer(operation, floor) for model in models]):
                     break
                 judged.add(one.name)
                 answer = await client.submit(operation, max(PATIENCE_SECONDS), only_reads=False)
@@ -195,25 +202,43 @@ class ClassCallers(BaseWorkload):
         return self._objects[-1]
 
     async def _call_object(self, caller: str, expected: ObjectModel) -> None:
-        operation, invoked = self._sample(expected.kind, expected.name), now()
+        operation = self._sample(expected.kind, expected.name)
         if expected.keyed is not None and self._random.random() < _KEYED_SHARE:
             earlier, first = expected.keyed
             self._compare(expected, earlier, await self._ask(caller, caller, earlier) or first, {first})
+        client = self._clients[caller][0]
+        floor, incarnation, invoked = await self._token_floor(client), client.configuration.incarnation, now()
         expected.doubtful = operation
-        expected.sent.append(_Sent(operation, invoked))
-        has_keys = self._clients[caller][0].configuration.state_format >= features.IDEMPOTENCY_KEYS
+        expected.sent.append(_Sent(operation, floor, invoked))
+        has_keys = client.configuration.state_format >= features.IDEMPOTENCY_KEYS
         sent = operation
         if has_keys and self._random.random() < _KEYED_SHARE:
             sent = with_key(operation, f"{expected.name} {expected.calls}", KEEP_SECONDS_MAX)
             await self._ask(caller, caller, sent)
+            expected.is_foreseeable &= client.configuration.incarnation == incarnation  # either floor may apply
         answer = await self._ask(caller, caller, sent)
         if answer is not None and sent is not operation:
             expected.keyed = sent, answer
         if answer is not None:
             expected.doubtful = None
-            expected.sent[-1] = _Sent(operation, invoked, now())
+            expected.sent[-1] = _Sent(operation, floor, invoked, now())
             self._callers.served[caller] = invoked
-            self._compare(expected, operation, answer, {expected.answer(operation)})
+            self._compare(expected, operation, answer, {expected.answer(operation, floor)})
+
+    async def _token_floor(self, client: AsyncClient) -> int:
+        """Return the lower bound for tokens in the client's incarnation: the first id of a new queue is just above."""
+        while (incarnation := client.configuration.incarnation) not in self._token_floors:
+            put = Call("quorate.Queue", f"token-floor-{next(self._probes)}", "put", msgspec.Raw(encode([0])))
+            try:
+                answer = decode_answer(
+                    await client.submit(encode_plain([put]), max(PATIENCE_SECONDS), only_reads=False)
+                )
+            except RequestFailed:
+                await asyncio.sleep(_THINK_SECONDS)
+            else:
+                assert isinstance(answer, Returned)
+                self._token_floors[incarnation] = msgspec.msgpack.decode(answer.values[0]) - 1
+        return self._token_floors[incarnation]
 
     async def _ask(self, caller: str, name: str, operation: bytes) -> bytes | None:
         """Make a call, and record it in the history. Return its result, or None if the outcome is unknown."""

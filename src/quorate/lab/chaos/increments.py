@@ -1,8 +1,9 @@
-"""Collects incremental backups among the faults, and checks a restore to a random position.
+"""Collects incremental backups among the faults, and checks a restore to a random time. The history begins with
+clocks that are ahead, and a reset of the time.
 
-An ordered no-op tells a sequence number. The state there is what reads would have seen while the no-op was in flight,
-so the restored values join the callers' history as such reads, and the usual judge checks them. Replicated objects
-are compared with their models of that time.
+An ordered no-op tells which increment has a time. The state at its end is what reads would have seen while it was in
+flight, so the restored values join the callers' history as such reads, and the usual judge checks them. Replicated
+objects are compared with their models of that time.
 """
 
 from __future__ import annotations
@@ -10,8 +11,10 @@ from __future__ import annotations
 import asyncio
 import json
 import shutil
+import time
 from collections.abc import Callable
 from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from random import Random
 from typing import Final, NamedTuple
@@ -33,6 +36,8 @@ from quorate.services.registry import describe
 _PROBE_SECONDS: Final = 0.3
 _BACKUP_INTERVAL: Final = 6_000_000
 """Microseconds between backups."""
+_CLOCK_ERROR: Final = 30 * 24 * 3600 * 1_000_000
+"""Microseconds by which the clocks are ahead at first."""
 _TIMEOUT_SECONDS: Final = 15
 _FINAL_ATTEMPTS: Final = 10
 _REGISTER: Final = "register-of-increments"
@@ -44,6 +49,8 @@ class _Probe(NamedTuple):
     number: int
     invoked: int
     returned: int
+    wall: int
+    """The time of day at which it returned."""
 
 
 class Increments(BaseWorkload):
@@ -59,7 +66,8 @@ class Increments(BaseWorkload):
         self._machines, self._cluster, self._judged, self._seed, self._tell = machines, cluster, judged, seed, tell
         self._probes: list[_Probe] = []
         self._writes: list[OperationRecord] = []
-        self._spans: dict[str, list[range]] = {}
+        self._spans: dict[str, list[tuple[range, int]]] = {}
+        """The batches and the end time of each increment, by incarnation."""
         self.problems: list[str] = []
 
     def start(self) -> None:
@@ -91,7 +99,22 @@ class Increments(BaseWorkload):
             self._tell(str(error))
             return
         if "after" in made:
-            self._spans.setdefault(made["incarnation"], []).append(range(made["after"], made["sequence_number"]))
+            self._spans.setdefault(made["incarnation"], []).append(
+                (range(made["after"], made["sequence_number"]), made["time"])
+            )
+
+    async def begin_with_wrong_clocks(self) -> None:
+        """Collect batches whose times lie after the whole run, and set the time back. Raises QuorateError."""
+        await self.collect()
+        for clocks in (time.time_ns() // 1000 + _CLOCK_ERROR, None):
+            await self._machines.restart_with_clocks_at(clocks)
+            await self.collect()
+        reset = json.loads(
+            await self._machines.run("reset-time", self._cluster, f"--timeout={_TIMEOUT_SECONDS}", "--json")
+        )
+        if not reset["set_back_seconds"]:
+            raise QuorateError("`quorate reset-time` has not noticed that the clocks were ahead")
+        self._tell(f"the clocks were ahead, and the time was set back by {reset['set_back_seconds']:,} s")
 
     async def _keep_collecting(self) -> None:
         due = now() + _BACKUP_INTERVAL
@@ -114,13 +137,14 @@ class Increments(BaseWorkload):
             self._writes[-1] = OperationRecord("probe", write.operation, write.invoked, now(), DONE.decode())
             incarnation, invoked = client.configuration.incarnation, now()
             number = await asyncio.wait_for(client.access.mark(), _TIMEOUT_SECONDS)
-            self._probes.append(_Probe(incarnation, number, invoked, now()))
+            wall = time.time_ns() // 1000
+            self._probes.append(_Probe(incarnation, number, invoked, now(), wall))
 
     def _is_collected(self, probe: _Probe) -> bool:
-        return any(probe.number in span for span in self._spans.get(probe.incarnation, ()))
+        return any(probe.number in span and probe.wall <= end for span, end in self._spans.get(probe.incarnation, ()))
 
     async def read_all(self) -> None:
-        """Restore a random position, and judge the values there."""
+        """Restore the time of a random probe, and judge the values there."""
         for _ in range(_FINAL_ATTEMPTS):  # a short run may have nothing but gaps
             await self._probe()
             await self.collect()
@@ -131,8 +155,9 @@ class Increments(BaseWorkload):
             return
         probe = Random(self._seed).choice(probes)
         past, folder = self._cluster.with_name("past"), self._folder(probe.incarnation)
+        before = (datetime.fromtimestamp(0, UTC) + timedelta(microseconds=probe.wall)).isoformat()
         try:
-            await self._machines.run("restore", folder, past, "--keys", folder, "--before", str(probe.number + 1))
+            await self._machines.run("restore", folder, past, "--keys", folder, "--before", before)
             await self._machines.start_copy(past / "replica-0")
             async with connect(past, wait_seconds=max(PATIENCE_SECONDS)) as client:
                 found = await self._judge(client, probe)

@@ -25,6 +25,7 @@ from quorate.folders.folder import (
     KEY_FILE,
     LEFT,
     MEMBER_FILE,
+    REPLICA_FILE,
     ClusterFolder,
     load_configuration,
     load_member,
@@ -134,6 +135,15 @@ class LocalMachines:
         inside = namespaces.inside(replica) if self._cutter is not None else ()
         without = _IN_PYTHON if replica < self._in_python else ()
         self._replicas[replica] = await self._start(name_of(replica), arguments, (*inside, *without))
+
+    async def restart_with_clocks_at(self, time: int | None) -> None:
+        """Restart all replicas with clocks that stand at *time*, or else with the machine's."""
+        await asyncio.gather(*map(self.stop, replicas := list(self._replicas)))
+        for replica in replicas:
+            path = self._folder(replica) / REPLICA_FILE
+            lines = [line for line in path.read_text().splitlines() if not line.startswith("frozen_at")]
+            path.write_text("\n".join([*lines, "" if time is None else f"frozen_at = {time}\n"]))
+            await self.start(replica)
 
     async def start_copy(self, folder: Path) -> None:
         """Start the replica of a restored copy. It runs until `close`."""
