@@ -2,10 +2,15 @@
 
 import asyncio
 import json
+import resource
+import shutil
 import signal
 import socket
 import ssl
-from contextlib import closing, contextmanager, suppress
+import subprocess
+import sys
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -13,9 +18,11 @@ import httpx
 import pytest
 import uvicorn
 from fastapi import FastAPI
+from fastapi.middleware.cors import CORSMiddleware
 
 import quorate
-from quorate.http import Gateway, server
+from quorate.host.system import allow_open_files
+from quorate.http import Gateway, bodies, server
 from quorate.local.addresses import LOOPBACK, free_ports
 from support import scraping
 from support.certificates import Authority
@@ -25,6 +32,7 @@ from support.members import done
 pytestmark = [pytest.mark.processes, pytest.mark.xdist_group("http")]
 
 JSON = {"content-type": "application/json"}
+EVENTS = {"accept": "text/event-stream"}
 PURSE = """
 from decimal import Decimal
 import quorate
@@ -117,10 +125,9 @@ def test_errors_can_be_told_apart_and_change_nothing(web):
 
 
 def test_a_returned_tuple_is_described_without_prefix_items(web):
-    response = web.get("/openapi.json").json()["paths"]["/Purse/{object-name}/echo"]["get"]["responses"]["200"]
-    result = response["content"]["application/json"]["schema"]["properties"]["result"]
+    result = web.get("/openapi.json").json()["components"]["schemas"]["PurseEchoResponse"]["properties"]["result"]
     assert "prefixItems" not in result
-    assert len(result["items"]["anyOf"]) == result["minItems"] == result["maxItems"] == 3
+    assert (len(result["items"]["anyOf"]), result["minItems"], result["maxItems"]) == (2, 3, 3)
 
 
 def test_the_document_follows_an_upgrade(web):
@@ -157,6 +164,10 @@ def test_a_gateway_with_few_rights_a_token_tls_and_metrics(web, helpers, tmp_pat
         for headers in ({}, {"idempotency-key": "k"}):
             assert problem(client.post("/Purse/mine/add", json={"amount": 1}, headers=headers)) == "forbidden"
         eventually(lambda: scraping.value(metrics, "quorate_gateway_errors_total"), "the count of errors")
+        with client.stream("GET", "/Purse/mine/echo", headers=EVENTS) as response:
+            Path("app/http.token").write_text("third\n")
+            assert json.loads(response.read().rpartition(b"event: problem\ndata:")[2])["status"] == 401
+        client.headers["authorization"] = "Bearer third"
         with watch(client, "/Purse/mine/echo") as events:
             next(events)
             gateway.send_signal(signal.SIGTERM)
@@ -183,9 +194,12 @@ def test_it_can_be_mounted_and_reports_an_unknown_outcome(web):
     asyncio.run(run())
 
 
-@pytest.mark.parametrize("limit", ["CONNECTIONS_MAX", "HEAD_BYTES_MAX", "REQUEST_SECONDS"])
+@pytest.mark.parametrize(
+    "limit", ["CONNECTIONS_MAX", "HEAD_BYTES_MAX", "REQUEST_SECONDS", "UNAUTHENTICATED_SECONDS", "UNAUTHENTICATED_MAX"]
+)
 def test_a_connection_beyond_a_limit_is_closed(web, monkeypatch, limit):
     monkeypatch.setattr(server, "REQUEST_SECONDS", 3600)
+    monkeypatch.setattr(server, "UNAUTHENTICATED_SECONDS", 3600)
     monkeypatch.setattr(server, limit, 0)
 
     def send_half_a_request(address):
@@ -232,3 +246,177 @@ def test_a_body_that_another_server_has_lost_is_not_taken_for_no_arguments(web, 
 
     assert asyncio.run(run())["type"] == "urn:quorate:bad-request"
     assert web.get("/quorate.Counter/lost/value").json() == {"result": 0}
+
+
+@pytest.mark.parametrize(
+    ("accept", "is_stream"),
+    [
+        ("application/json, text/event-stream, application/problem+json", False),  # a generated Java client
+        ("text/event-stream;q=0", False),
+        ("text/event-stream; q=0.5, */*", False),
+        ("text/html, image/gif, *; q=.2, */*; q=.2", False),  # Java's HttpURLConnection
+        ("text/*;q=0.9, text/event-stream;q=0, application/json;q=0.1", False),
+        ("application/json;q=0.5, Text/Event-Stream;charset=utf-8", True),
+        ("text/event-stream, */*", True),
+    ],
+)
+def test_accept_is_weighed(web, accept, is_stream):
+    with web.stream("GET", "/Purse/a/echo", headers=[("accept", one) for one in accept.split(", ", 1)]) as response:
+        assert response.headers["content-type"].startswith("text/event-stream" if is_stream else "application/json")
+        assert response.headers.get("x-accel-buffering") == ("no" if is_stream else None)
+
+
+def test_a_url_is_decoded_exactly_or_refused(web):
+    def send(verb, target, body=None):
+        with closing(HTTPConnection(web.base_url.host, web.base_url.port, timeout=120)) as connection:
+            connection.request(verb, target, body)
+            return connection.getresponse().status
+
+    for name in ("M%FChle", "100%", "%ED%A0%80"):
+        assert send("POST", f"/quorate.Counter/{name}/add") == send("GET", f"/Purse/a/echo?text={name}") == 400
+    assert send("GET", "/Purse/a/echo", '{"number": 1}') == 400
+    assert send("POST", "/quorate.Counter/%EF%BF%BD%25/add") == 200
+    assert web.get("/Purse/a/echo", params={"text": '"ü +%"'}).json()["result"][2] == '"ü +%"'
+
+
+def test_head_and_allow(web):
+    assert web.head("/openapi.json").status_code == web.head("/Purse/a/echo", headers=EVENTS).status_code == 200
+    assert (web.put("/Purse/a/echo").headers["allow"], web.get("/Purse/a/add").headers["allow"]) == (
+        "GET, HEAD, POST",
+        "POST",
+    )
+
+
+def test_a_problem_names_the_place_of_a_bad_argument(web):
+    assert [one["place"] for one in web.post("/Purse/a/add", json={"amount": "x"}).json()["errors"]] == ["amount"]
+
+
+def test_the_sites_own_page_is_served_although_a_proxy_has_rewritten_the_host(web):
+    for site, status in (("same-origin", 200), ("same-site", 403), ("none", 403)):
+        headers = {"origin": "https://shop.example", "sec-fetch-site": site}
+        assert web.post("/Purse/a/echo", headers=headers).status_code == status
+
+
+def test_only_the_origins_of_the_applications_cors_rules_are_served(web):
+    async def run():
+        app, origins = FastAPI(), ["https://shop.example"]
+        app.add_middleware(CORSMiddleware, allow_origins=origins, allow_methods=["*"], allow_headers=["*"])
+        async with (
+            quorate.connect("data", wait_seconds=0) as cluster,
+            httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://api.example") as client,
+        ):
+            app.mount("/bank", Gateway(cluster, authenticate=False, origins=origins))
+            for origin, status in (("https://other.example", 403), ("https://shop.example", 200)):
+                headers = {"origin": origin, "sec-fetch-site": "cross-site"}
+                response = await client.post("/bank/quorate.Counter/cors/add", headers=headers)
+                assert response.status_code == status
+            assert (response.json(), response.headers["access-control-allow-origin"]) == ({"result": 1}, origin)
+            for wrong in ("https://shop.example", ["*"]):
+                with pytest.raises(ValueError, match="name each origin"):
+                    Gateway(cluster, origins=wrong)
+
+    asyncio.run(run())
+
+
+APPLICATION = """
+from contextlib import asynccontextmanager
+from fastapi import FastAPI
+import quorate
+from quorate.http import Gateway
+
+@asynccontextmanager
+async def lifespan(app):
+    async with quorate.connect("data", wait_seconds=60) as cluster:
+        app.mount("/bank", Gateway(cluster))
+        yield
+    print("closed")
+
+app = FastAPI(lifespan=lifespan)
+"""
+
+
+def listens(port):
+    with socket.socket() as probe:
+        return probe.connect_ex((LOOPBACK, port)) == 0
+
+
+def test_an_application_stops_although_a_watch_is_open(web):
+    Path("application.py").write_text(APPLICATION)
+    (port,) = free_ports(1)
+    command = [sys.executable, "-m", "uvicorn", "application:app", f"--port={port}", "--log-level=error"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as application, ExitStack() as stack:
+        stack.callback(application.kill)
+        eventually(lambda: listens(port), "the application", 60)
+        with watch(web, f"http://{LOOPBACK}:{port}/bank/Purse/a/echo") as events:
+            next(events)
+            application.terminate()
+            assert application.communicate(timeout=120)[0] == b"closed\n"
+            assert list(events) == []
+
+
+def test_a_stalled_upload_gives_its_share_back(web, monkeypatch):
+    monkeypatch.setattr(bodies, "TOTAL_BYTES_MAX", 100)
+    monkeypatch.setattr(bodies, "UPLOAD_SECONDS", 0.01)
+
+    async def stall():
+        yield b" " * 80
+        await asyncio.Event().wait()
+
+    async def run():
+        async with (
+            quorate.connect("data", wait_seconds=0) as cluster,
+            httpx.AsyncClient(transport=httpx.ASGITransport(Gateway(cluster)), base_url="http://localhost") as client,
+        ):
+            for body, status in ((stall(), 400), (b"{}".ljust(101), 503), (b"{}".ljust(100), 200)):
+                assert (await client.post("/Purse/a/echo", content=body, headers=JSON)).status_code == status
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize("scheme", ["http", pytest.param("https", marks=pytest.mark.long)])
+def test_strangers_and_uploads_do_not_use_up_a_gateway_with_little_memory(web, helpers, tmp_path, scheme, request):
+    request.addfinalizer(
+        partial(resource.setrlimit, resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE))
+    )
+    allow_open_files(8192)
+    folder, (port,), authority = (
+        shutil.copytree("data/client", tmp_path / "client"),
+        free_ports(1),
+        Authority(tmp_path, "ca"),
+    )
+    (folder / "http.token").touch(0o600)
+    (folder / "http.token").write_text("secret")
+    tls = "--tls-cert {} --tls-key {}".format(*authority.issue("gateway")).split() if scheme == "https" else []
+    gateway = helpers.quorate_in_background("gateway", "http", str(folder), "--listen", f"{LOOPBACK}:{port}", *tls)
+    trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    trust.load_verify_locations(authority.path)
+
+    def call():
+        url, token = f"{scheme}://{LOOPBACK}:{port}/Purse/a/echo", {"authorization": "Bearer secret"}
+        return httpx.post(url, json={}, headers=token, verify=trust, timeout=120, trust_env=False).status_code
+
+    def send(data):
+        connection = stack.enter_context(socket.create_connection((LOOPBACK, port), 120))
+        with suppress(OSError):
+            if data and tls:
+                connection = stack.enter_context(trust.wrap_socket(connection, server_hostname=LOOPBACK))
+            connection.sendall(data)
+
+    eventually(lambda: listens(port), "the gateway", 60)
+    assert call() == 200
+    used = int(Path(f"/proc/{gateway.pid}/statm").read_text().split()[0]) * resource.getpagesize()
+    resource.prlimit(gateway.pid, resource.RLIMIT_AS, (used + (320 << 20),) * 2)
+    head = b"POST /Purse/a/echo HTTP/1.1\r\nContent-Length: 1048576\r\nAuthorization: Bearer %b\r\n\r\n"
+    for count, data in [
+        (server.CONNECTIONS_MAX + 1, b""),
+        (300, b"GET / HTTP/1.1\r\n\r\n" * 3000),
+        (300, b"GET / HTTP/1.1\r\n" + b"a:b\r\n" * 12_000),
+        (400, head % b"wrong" + bytes(1_000_000)),
+        (400, head % b"secret" + bytes(1_000_000)),
+    ]:
+        with ExitStack() as stack:
+            for _ in range(count):
+                send(data)
+            assert call() == 200
+    gateway.terminate()
+    assert gateway.wait(120) == 0

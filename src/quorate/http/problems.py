@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from quorate import errors
+from quorate.http.integers import quote_large_integers
 from quorate.objects.calls import Raised, RaisedWithFrames
 from quorate.objects.json_calls import describe_error
 
@@ -66,6 +67,7 @@ def of_answer(answer: Raised | RaisedWithFrames, **members: Any) -> Problem:
     code = _BY_ORIGIN.get(error["origin"], _OF_SERVICE[error["type"]] if is_of_service else "method-raised")
     if error["type"] == errors.IndexNotReady.__name__:
         code = "unavailable"
+    members |= {name: quote_large_integers(error[name]) for name in ("attributes", "errors") if error[name]}
     return Problem(code, "; ".join([error["message"], *error["notes"]]), exception=error["type"], **members)
 
 

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Container
+from contextlib import suppress
 from decimal import Decimal
 from hmac import compare_digest
 from typing import Any, Final
+from urllib.parse import unquote_to_bytes
 
-from starlette.requests import ClientDisconnect, Request
+from starlette.types import Scope
 
 from quorate.address import is_loopback
 from quorate.http.problems import Problem
@@ -20,6 +23,7 @@ from quorate.objects.words import WORDS, parse_word
 Headers = dict[str, str]
 """A request's headers, by their names in lower case."""
 
+EVENTS: Final = "text/event-stream"
 BODY_BYTES_MAX: Final = 1 << 20
 HEADERS: Final = {
     "idempotency-key": (f"[ -~]{{1,{KEY_LENGTH_MAX}}}", f"1 to {KEY_LENGTH_MAX} ASCII characters"),
@@ -27,76 +31,102 @@ HEADERS: Final = {
     "quorate-receipt": ("true|false", "true or false"),
 }
 """The optional headers of a POST, each with its pattern and a description of that."""
-_LOST_BODY: Final = (
-    "a body was announced, and did not arrive. Some servers drop it if the client offers HTTP/2 with `Upgrade`: "
-    "let the client use HTTP/1.1, or run uvicorn with `--http h11`"
-)
+_STRAY_PERCENT: Final = re.compile(b"%(?![0-9A-Fa-f]{2})")
+_WEIGHT: Final = re.compile(r";\s*q=([01](\.[0-9]*)?|\.[0-9]+)")
 _parse: Final = json.JSONDecoder(parse_float=Decimal, parse_constant=int).decode  # `int` refuses NaN, which is no JSON
 
 
-def refuse_foreign_pages(headers: Headers) -> None:
-    """Refuse what a browser sends on behalf of a page from another origin."""
-    is_foreign = "origin" in headers and headers["origin"].partition("://")[2] != headers.get("host")
-    if is_foreign or headers.get("sec-fetch-site", "none") not in ("none", "same-origin"):
+def headers_of(scope: Scope) -> Headers:
+    """Return the headers. Of a repeated one the last counts, but `Accept` is a list."""
+    headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
+    if len(headers) < len(scope["headers"]):
+        headers["accept"] = ",".join(value.decode("latin-1") for name, value in scope["headers"] if name == b"accept")
+    return headers
+
+
+def path_of(scope: Scope) -> str:
+    """Return the path below the gateway's root. Servers replace what they cannot decode, which would merge names."""
+    path: str = scope["path"]
+    if "\ufffd" in path or "%" in path:
+        _unquote(scope.get("raw_path") or (b"\xff" if "\ufffd" in path else b""))  # `raw_path` is optional in ASGI
+    return path.removeprefix(scope.get("root_path", "") + "/").removeprefix("/")
+
+
+def _unquote(quoted: bytes) -> str:
+    with suppress(UnicodeError):
+        if not _STRAY_PERCENT.search(quoted):
+            return unquote_to_bytes(quoted).decode()
+    raise Problem("bad-request", "the URL must be percent-encoded UTF-8, with %25 for a percent sign")
+
+
+def prefers_events(headers: Headers) -> bool:
+    """Whether `Accept` ranks an event stream above JSON (RFC 9110, 12.5.1). Of equal weights, a named type wins over a
+    wildcard, and then JSON."""
+    weights = {}
+    for item in headers.get("accept", "").lower().split(","):
+        weight = _WEIGHT.search(item)
+        weights[item.partition(";")[0].strip()] = float(weight[1]) if weight else 1.0
+
+    def rank(media_type: str) -> tuple[float, int]:
+        ranges = "*/*", media_type.partition("/")[0] + "/*", media_type
+        return [(0.0, 0), *((weights[one], precision) for precision, one in enumerate(ranges) if one in weights)][-1]
+
+    return rank(EVENTS)[0] > 0 and rank(EVENTS) > rank("application/json")
+
+
+def refuse_foreign_pages(headers: Headers, origins: Container[str]) -> None:
+    """Refuse what a browser sends on behalf of a page from another origin than *origins*.
+
+    A proxy may rewrite `Host`, so that is compared only if the browser does not say `same-origin`.
+    """
+    site, origin = headers.get("sec-fetch-site", "none"), headers.get("origin")
+    if site == "same-origin" or (origin is not None and origin in origins):
+        return
+    if site != "none" or (origin is not None and origin.partition("://")[2] != headers.get("host")):
         raise Problem("forbidden", "pages of other origins may not call this gateway: call it from your server")
 
 
-def authenticate(request: Request, headers: Headers, token: bytes | None) -> None:
+def authenticate(scope: Scope, headers: Headers, token: bytes | None) -> None:
     """Require the token, or else a local peer. Checking the Host header prevents DNS rebinding."""
     if token is not None:
         scheme, _, given = headers.get("authorization", "").partition(" ")
         if scheme.lower() != "bearer" or not compare_digest(given.encode("latin-1"), token):
             raise Problem("unauthorized", "send the header `Authorization: Bearer TOKEN`")
         return
-    host, peer = headers.get("host", ""), request.scope.get("client")
+    host, peer = headers.get("host", ""), scope.get("client")
     host = host[1:].partition("]")[0] if host.startswith("[") else host.partition(":")[0]
     if not (peer and is_loopback(peer[0]) and is_loopback(host)):
         raise Problem("forbidden", "this gateway has no token, so it serves only localhost: give it one")
 
 
-def read_get(request: Request, path: str) -> bytes:
-    """Return an operation that cannot write. Query parameters are read like the words of `quorate objects call`."""
-    words = [(name, text, parse_word(text)) for name, text in request.query_params.multi_items()]
-    if len(words) > len(request.query_params):
-        raise Problem("bad-argument", "a parameter is repeated: write a list as a JSON array")
+def read_get(scope: Scope, headers: Headers, path: str) -> bytes:
+    """Return an operation that cannot write. The replicas choose between each parameter's text and its JSON value."""
+    if "transfer-encoding" in headers or headers.get("content-length", "0") != "0":
+        raise Problem("bad-request", "a GET takes its arguments in the query, not in a body")
+    query: dict[str, list[str]] = {}
+    for pair in filter(None, scope["query_string"].replace(b"+", b" ").split(b"&")):
+        name, _, text = pair.partition(b"=")
+        query.setdefault(_unquote(name), []).append(_unquote(text))
+    words = [
+        (name, texts, list(map(parse_word, texts))) if len(texts) > 1 else (name, texts[0], parse_word(texts[0]))
+        for name, texts in query.items()
+    ]
     return _operation(path, {WORDS: words, READ_ONLY: True})
 
 
-async def read_post(request: Request, headers: Headers, path: str) -> bytes:
+def read_post(scope: Scope, headers: Headers, path: str, body: bytearray) -> bytes:
     """Return the operation, with its idempotency key if there is one."""
     for name, (pattern, description) in HEADERS.items():
         if name in headers and not re.fullmatch(pattern, headers[name]):
             raise Problem("bad-request", f"the header {name} must be {description}")
-    if request.scope["query_string"]:
+    if scope["query_string"]:
         raise Problem("bad-request", "a POST takes its arguments in the body, not in the query")
-    operation = _operation(path, _arguments(await _body(request, headers), headers))
+    operation = _operation(path, _arguments(body, headers))
     if (key := headers.get("idempotency-key")) is None:
         return operation
     if (seconds := int(headers.get("quorate-keep", KEEP_SECONDS))) > KEEP_SECONDS_MAX:
         raise Problem("bad-request", f"the header quorate-keep must be at most {KEEP_SECONDS_MAX}")
     return with_key(operation, key[1:-1] if len(key) > 2 and key[0] == key[-1] == '"' else key, seconds)
-
-
-async def _body(request: Request, headers: Headers) -> bytearray:
-    body = bytearray()
-    try:
-        async for chunk in request.stream():
-            body += chunk
-            if len(body) > BODY_BYTES_MAX:
-                raise Problem("too-large", f"a body has at most {BODY_BYTES_MAX:,} bytes: make several calls")
-    except ClientDisconnect:
-        raise Problem("bad-request", "the body is incomplete") from None
-    if _is_cut_short(body, headers):
-        raise Problem("bad-request", _LOST_BODY)
-    return body
-
-
-def _is_cut_short(body: bytearray, headers: Headers) -> bool:
-    """Whether less arrived than was announced. The method would run with its defaults instead of the arguments."""
-    if "transfer-encoding" in headers:  # some clients send a POST without a body as zero chunks
-        return not body and ("upgrade" in headers or "content-type" in headers)
-    length = headers.get("content-length", "0")
-    return not re.fullmatch("[0-9]{1,18}", length) or len(body) < int(length)
 
 
 def _arguments(body: bytearray, headers: Headers) -> dict[str, Any]:

@@ -19,8 +19,14 @@ from quorate.http.gateway import Gateway
 
 CONNECTIONS_MAX: Final = 4096
 HEAD_BYTES_MAX: Final = 64 << 10
+HEADERS_MAX: Final = 200
 REQUEST_SECONDS: Final = 30
 """Time within which a request must arrive completely, and after which an idle connection is closed."""
+UNAUTHENTICATED_MAX: Final = 256
+UNAUTHENTICATED_SECONDS: Final = 5
+"""Time within which a new connection must finish its TLS handshake, and show the token."""
+_GRACE_SECONDS: Final = 0.5
+"""Time for which an unauthenticated connection is safe from being displaced by a newer one."""
 _DRAIN_SECONDS: Final = 5
 
 
@@ -30,11 +36,34 @@ class _Connection(HttpToolsProtocol):
     _unparsed = 0
     """Bytes received since the last piece of a body or the end of a request."""
 
-    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        super().connection_made(transport)
-        self._deadline = self.loop.call_later(REQUEST_SECONDS, transport.abort)
-        if len(self.connections) > CONNECTIONS_MAX:
-            transport.abort()
+    def __init__(self, server: Server, accepted: socket.socket) -> None:
+        super().__init__(server.config, server.server_state, {})
+        self._gateway, self._unauthenticated = server.gateway, server.unauthenticated
+        self._token = self._gateway.token
+        self._opening = self.loop.create_task(self._open(accepted, server.tls))
+        self._await_token()
+
+    async def _open(self, accepted: socket.socket, tls: ssl.SSLContext | None) -> None:
+        try:
+            accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            await self.loop.connect_accepted_socket(lambda: self, accepted, ssl=tls)
+        except OSError:  # a failed handshake
+            self._stop_awaiting_token()
+
+    def _await_token(self) -> None:
+        timer = self.loop.call_later(UNAUTHENTICATED_SECONDS, self.abort)
+        self._unauthenticated[self] = self.loop.time(), timer
+
+    def _stop_awaiting_token(self) -> None:
+        if self in self._unauthenticated:
+            self._unauthenticated.pop(self)[1].cancel()
+
+    def abort(self) -> None:
+        """Close the connection at once, even during its handshake."""
+        self._stop_awaiting_token()
+        self._opening.cancel()
+        if self.transport is not None:
+            self.transport.abort()
 
     def data_received(self, data: bytes) -> None:
         self._is_incomplete = True
@@ -63,11 +92,34 @@ class _Connection(HttpToolsProtocol):
                 self.send_400_response("Invalid HTTP request received.")
                 return
 
+    # The parser turns an exception in its callbacks into a 400.
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        if len(self.headers) == HEADERS_MAX:
+            raise ValueError("too many headers")
+        super().on_header(name, value)
+
     def on_headers_complete(self) -> None:
+        if self.parser.get_method() == b"CONNECT":
+            raise ValueError("this is no proxy")
+        if self in self._unauthenticated or self._token != self._gateway.token:
+            self._authenticate()
         if not self.parser.should_upgrade():
             super().on_headers_complete()
-        elif self.parser.get_method() == b"CONNECT":
-            raise ValueError("this is no proxy")  # the parser turns it into a 400
+
+    def _authenticate(self) -> None:
+        self._token = self._gateway.token
+        if self._gateway.admits(dict(self.scope)):
+            self._stop_awaiting_token()
+        elif self.cycle is not None and not self.cycle.response_complete:
+            raise ValueError("each pipelined request would take memory")
+        elif self not in self._unauthenticated:
+            self._await_token()
+
+    def on_response_complete(self) -> None:
+        if self.cycle.response_complete:
+            self.cycle.body = bytearray()  # of a refused request
+        super().on_response_complete()
 
     def on_body(self, body: bytes) -> None:
         self._unparsed = 0
@@ -82,6 +134,7 @@ class _Connection(HttpToolsProtocol):
         super().on_message_complete()
 
     def connection_lost(self, exc: Exception | None) -> None:
+        self._stop_awaiting_token()
         self._cancel_deadline()
         super().connection_lost(exc)
 
@@ -97,7 +150,7 @@ class Server(uvicorn.Server):
     def __init__(self, gateway: Gateway, tls: ssl.SSLContext | None) -> None:
         config = uvicorn.Config(
             gateway,
-            http=_Connection,
+            http="httptools",
             ws="none",
             lifespan="off",
             log_config=None,
@@ -109,9 +162,39 @@ class Server(uvicorn.Server):
             timeout_graceful_shutdown=_DRAIN_SECONDS,
         )
         config.load()
-        config.ssl = tls
         super().__init__(config)
         self.gateway: Final = gateway
+        self.tls: Final = tls
+        self.unauthenticated: Final[dict[_Connection, tuple[float, asyncio.TimerHandle]]] = {}
+        """The connections that have not shown the token, oldest first, each with its start and its deadline."""
+        self._accepting: list[asyncio.Task[None]] = []
+
+    async def startup(self, sockets: list[socket.socket] | None = None) -> None:
+        """Accept connections here, since uvicorn would not count them during their TLS handshakes."""
+        await super().startup([])
+        self._accepting = [asyncio.create_task(self._accept(listener)) for listener in sockets or ()]
+
+    async def _accept(self, listener: socket.socket) -> None:
+        loop = asyncio.get_running_loop()
+        listener.setblocking(False)
+        listener.listen(CONNECTIONS_MAX)
+        while True:
+            try:
+                accepted, _ = await loop.sock_accept(listener)
+            except OSError:  # the peer has gone, or the process has too many files
+                await asyncio.sleep(0.05)
+                continue
+            if len(self.server_state.connections) >= CONNECTIONS_MAX:
+                accepted.close()
+            else:
+                _Connection(self, accepted)
+            await asyncio.sleep(0)
+            while len(self.unauthenticated) > UNAUTHENTICATED_MAX:  # meanwhile, newer ones wait in the backlog
+                oldest, (since, _) = next(iter(self.unauthenticated.items()))
+                if loop.time() - since < _GRACE_SECONDS:
+                    await asyncio.sleep(0.01)
+                else:
+                    oldest.abort()
 
     def traffic(self) -> Traffic:
         """Return a snapshot of the statistics."""
@@ -125,5 +208,10 @@ class Server(uvicorn.Server):
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         """End the watches, and finish the calls in progress."""
+        for task in self._accepting:
+            task.cancel()
+        await asyncio.gather(*self._accepting, return_exceptions=True)
+        for connection in list(self.unauthenticated):
+            connection.abort()
         self.gateway.end_watches()
         await super().shutdown(sockets)

@@ -144,18 +144,20 @@ def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
     """Return the plans of all methods that can take the fast path, by class name and method name."""
     return {
         stored.kind.name: {
-            name: _plan(served, stored, method, state_format) for name, method in _methods(stored, state_format).items()
+            name: _plan(served, stored, method, state_format)
+            for name, method in _methods(served, stored, state_format).items()
         }
         for stored in served.classes.values()
         if served.is_the_only_one(stored) and _is_ordinary(stored) and stored.kind.full_name not in served.kept
     }
 
 
-def _methods(stored: StoredClass, state_format: int) -> dict[str, Method]:
+def _methods(served: Served, stored: StoredClass, state_format: int) -> dict[str, Method]:
     methods = stored.kind.methods
     if state_format < features.JSON_CALLS:
         return methods
-    return methods | {name + JSON_SUFFIX: JsonMethod(method) for name, method in methods.items()}
+    in_json = partial(JsonMethod, hides_excluded=served.hides_excluded)
+    return methods | {name + JSON_SUFFIX: in_json(method) for name, method in methods.items()}
 
 
 def is_exempt(served: Served, calls: Sequence[Call], state_format: int) -> bool:

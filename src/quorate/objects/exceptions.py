@@ -11,26 +11,32 @@ import msgspec
 
 from quorate.errors import MethodFailed
 from quorate.objects.values import codec
+from quorate.objects.values.from_json import PLACE
 from quorate.objects.values.instances import Parts, layout_of
 from quorate.objects.values.messages import equal_everywhere
-from quorate.objects.values.scopes import Scope
+from quorate.objects.values.scopes import ExcludingScope, Scope
 from quorate.objects.values.validation_errors import arguments_of, is_validation_error, validation_error
 
 ORIGIN: Final = "__quorate_origin__"
 """The attribute that says which step of a JSON call raised an exception (`objects.json_calls`)."""
+HIDES_EXCLUDED: Final = "__quorate_hides_excluded__"
+"""The attribute that marks an exception whose models are sent without their fields with `exclude=True`."""
 
 
 def write_exception(error: Exception) -> bytes:
     """Encode an exception. A part that cannot be serialized is replaced by the name of its type."""
     layout: Any = layout_of(type(error))
+    scope = ExcludingScope() if vars(error).pop(HIDES_EXCLUDED, False) else None
     name, module, attributes, ((made_from, arguments),) = layout.take_apart(error)
-    vars(error).pop(ORIGIN, None)  # a module may raise the same instance again
+    for mark in (ORIGIN, PLACE):  # a module may raise the same instance again
+        vars(error).pop(mark, None)
     sendable = partial(_sendable, error=error)
     attributes = {name: sendable(value) for name, value in (attributes or {}).items()}
     if is_validation_error(name, module):
         arguments = arguments_of(error, sendable)
     base = tuple(map(sendable, made_from)), tuple(map(sendable, arguments))
-    return codec.write((name, module, attributes, base, layout.base.__name__))
+    written = codec.write((name, module, attributes, base, layout.base.__name__), scope)
+    return written if scope is None else codec.write(codec.read(written, scope))
 
 
 def _sendable(value: Any, error: Exception) -> Any:

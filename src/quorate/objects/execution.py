@@ -123,7 +123,7 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
             return stored, GIVE_BACK
         name, wanted = stored.kind.name, call.method
         if state_format >= features.JSON_CALLS and (wanted := wanted.removesuffix(JSON_SUFFIX)) in stored.kind.methods:
-            return stored, JsonMethod(stored.kind.methods[wanted])
+            return stored, JsonMethod(stored.kind.methods[wanted], hides_excluded=served.hides_excluded)
         raise LookupError(f"{name} has no method {wanted} at the replicas: is their file an older one?")
     return stored, method
 
@@ -184,7 +184,7 @@ class Execution:
         if method is CLASSES:
             return codec.write(list_classes(self._served, self._rows, self._context))
         if method is SCHEMAS:
-            return codec.write(describe_served(self._served))
+            return codec.write(describe_served(self._served, self._context.state_format))
         if method is READ_CATALOGUE:
             return write_catalogue(self._served.catalogue)
         prefixes = self._context.prefixes

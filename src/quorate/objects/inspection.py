@@ -8,6 +8,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
+from quorate import features
 from quorate.core.ports import Context
 from quorate.objects import timers
 from quorate.objects.classes import Kind, reads
@@ -20,7 +21,9 @@ from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
 from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY
-from quorate.objects.values.json_schema import Schemas
+from quorate.objects.values.json_schema import Schemas, description_of
+from quorate.objects.values.json_schema_format_5 import Format5Schemas
+from quorate.objects.values.query import when_omitted
 from quorate.objects.values.scopes import Scope
 
 PAGE_DEFAULT: Final = 20
@@ -76,31 +79,45 @@ def _parameters_of(stored: StoredClass) -> dict[str, list[str]]:
     return {name: list(method.types) for name, method in sorted(stored.kind.methods.items()) if name[0] != "_"}
 
 
-def describe_served(served: Served) -> dict[str, Any]:
+def describe_served(served: Served, state_format: int) -> dict[str, Any]:
     """Describe the user's classes. The built-in ones are left out, because they differ between releases."""
     own = [stored for _, stored in sorted(served.classes.items()) if not stored.kind.is_built_in]
     kinds = {one.kind.name if served.is_the_only_one(one) else one.kind.full_name: one.kind for one in own}
-    return describe_methods(kinds) | {"version": served.catalogue.version}
+    schemas = Schemas(hides_excluded=served.hides_excluded) if state_format >= features.PLAIN_JSON else Format5Schemas()
+    return describe_methods(kinds, schemas) | {"version": served.catalogue.version}
 
 
-def describe_methods(kinds: dict[str, Kind]) -> dict[str, Any]:
+def describe_methods(kinds: dict[str, Kind], schemas: Schemas | Format5Schemas) -> dict[str, Any]:
     """Return the schemas of the public methods, and the components to which they refer."""
-    schemas = Schemas()
     methods = [
-        {
-            "class": title,
-            "name": name,
-            "description": " ".join((method.function.__doc__ or "").split()),  # Python 3.13 strips indentation
-            "only_reads": method.only_reads,
-            "parameters": {parameter: schemas.of(declared) for parameter, declared in method.types.items()},
-            "required": [parameter for parameter in method.types if parameter not in method.defaults],
-            "result": schemas.of(method.returns),
-        }
+        {"class": title, "name": name, "description": description_of(method.function), "only_reads": method.only_reads}
+        | _describe_signature(method, schemas)
         for title, kind in kinds.items()
         for name, method in sorted(kind.methods.items())
         if name[0] != "_"
     ]
     return {"methods": methods, "components": schemas.components}
+
+
+def _describe_signature(method: Method, schemas: Schemas | Format5Schemas) -> dict[str, Any]:
+    types, hints = method.types.items(), method.hints
+    required = [name for name in method.types if name not in method.defaults]
+    if isinstance(schemas, Format5Schemas):
+        parameters = {name: schemas.of(declared) for name, declared in types}
+        return {"parameters": parameters, "required": required, "result": schemas.of(method.returns)}
+    return {
+        "parameters": {name: schemas.of(declared, hints.get(name), is_result=False) for name, declared in types},
+        "required": required,
+        "result": schemas.of(method.returns, hints.get("return"), is_result=True),
+        "query": {
+            name: {
+                "required": name in required and not when_omitted(declared),
+                "schema": schemas.in_query(declared, hints.get(name)),
+            }
+            for name, declared in types
+            if method.only_reads
+        },
+    }
 
 
 def show_object(

@@ -6,32 +6,40 @@ A client calls `deposit.json` instead of `deposit`. Replicas convert, because on
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 import msgspec
 
+from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, encode_plain
-from quorate.objects.exceptions import ORIGIN
+from quorate.objects.exceptions import HIDES_EXCLUDED, ORIGIN
 from quorate.objects.methods import Method
+from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
-from quorate.objects.values.from_json import from_json
-from quorate.objects.values.hints import Misfit
-from quorate.objects.values.scopes import Scope
+from quorate.objects.values.from_json import PLACE, from_json
+from quorate.objects.values.hints import Misfit, type_of
+from quorate.objects.values.query import query_value, when_omitted
+from quorate.objects.values.scopes import ExcludingScope, Scope
+from quorate.objects.values.validation_errors import is_validation_error, list_errors
 from quorate.objects.words import WORDS, bound_words
 
 READ_ONLY: Final = "*reads"
 """Pseudo-argument with which a method that may write is refused."""
 NO_CLASSES: Final = Scope()
+_QUERY: Final = type_of(list[tuple[str, str, Any] | tuple[str, list[str], list[Any]]])
+"""The `WORDS` of a GET. A repeated parameter has lists, which state format 5 refuses."""
 _PLAIN: Final = (int, str, bool, type(None))
 
 
 class JsonMethod(Method):
     """A method that takes and returns JSON. Its exceptions carry their `ORIGIN`: arguments, method or read-only."""
 
-    def __init__(self, method: Method) -> None:
+    def __init__(self, method: Method, *, hides_excluded: bool) -> None:
         vars(self).update(vars(method))
+        self._hides_excluded = hides_excluded
 
     def read_json(self, written: msgspec.Raw, scope: Scope, *, is_strict: bool) -> dict[str, Any]:
         """Decode, convert and check the arguments."""
@@ -40,9 +48,11 @@ class JsonMethod(Method):
             given = codec.read_arguments(written, NO_CLASSES, is_strict=False)[0]
             if type(given) is not dict:
                 raise TypeError(f"{self.title}: its arguments have no names")
-            if given.pop(READ_ONLY, False) and not self.only_reads:
+            if (is_get := given.pop(READ_ONLY, False)) and not self.only_reads:
                 origin = "read-only"
                 raise TypeError(f"{self.title} is not marked with `@quorate.reads`")
+            if is_get and WORDS in given and has_feature(features.PLAIN_JSON):
+                given = self._from_query(given[WORDS])
             if WORDS in given:
                 given = bound_words(self, given[WORDS])
                 bound = given | {name: self._from_word(name, *given[name]) for name in self.types if name in given}
@@ -55,8 +65,28 @@ class JsonMethod(Method):
             return dict(codec.read_arguments(codec.write_arguments(bound, scope), scope, is_strict=is_strict)[0])
         except Exception as error:  # noqa: BLE001 - it is raised again
             refusal = TypeError(f"{self.title}: {error.at('')}") if isinstance(error, Misfit) else error
-            vars(refusal)[ORIGIN] = origin
+            if isinstance(error, Misfit) and has_feature(features.PLAIN_JSON):
+                vars(refusal)[PLACE] = error.args[1], error.args[0]
+            self._mark(refusal, origin)
             raise refusal from None
+
+    def _mark(self, error: Exception, origin: str) -> None:
+        vars(error)[ORIGIN] = origin
+        if self._hides_excluded:
+            vars(error)[HIDES_EXCLUDED] = True
+
+    def _from_query(self, words: Any) -> dict[str, Any]:
+        """Return the JSON value of each parameter of a GET."""
+        if not _QUERY.fits(words):
+            raise TypeError(f"{self.title}: its arguments cannot be read")
+        required = {name: declared for name, declared in self.types.items() if name not in self.defaults}
+        given = {name: value for name, declared in required.items() for value in when_omitted(declared)}
+        for name, text, value in words:
+            if name not in self.types:
+                raise TypeError(f"{self.title}: Unexpected keyword argument {name!r}")
+            texts, values = ([text], [value]) if type(text) is str else (text, value)
+            given[name] = query_value(self.types[name], name, texts, values)
+        return given
 
     def _from_json(self, name: str, value: Any) -> Any:
         if type(value) is self.types[name].hint in codec.ATOMS or (
@@ -80,14 +110,16 @@ class JsonMethod(Method):
         try:
             result = super().run(target, bound)
         except Exception as error:
-            vars(error)[ORIGIN] = "method"
+            self._mark(error, "method")
             raise
         is_json = type(result) is self.returns.hint in _PLAIN and (type(result) is not int or result.bit_length() < 64)
         return result if is_json else call_nested(self._to_json, result)
 
     def _to_json(self, result: Any) -> Any:
-        plain = result if type(result) in codec.ATOMS else codec.read(self.write_result(result), NO_CLASSES)
-        return as_json_value(plain, self.returns, may_abridge=False)
+        if type(result) not in codec.ATOMS:
+            scope = ExcludingScope() if self._hides_excluded else None
+            result = codec.read(self.write_result(result, partial(codec.write, scope=scope)), scope or NO_CLASSES)
+        return as_json_value(result, self.returns, may_abridge=False)
 
 
 def encode_call(kind: str, name: str, method: str, arguments: dict[str, Any]) -> bytes:
@@ -98,10 +130,19 @@ def encode_call(kind: str, name: str, method: str, arguments: dict[str, Any]) ->
 
 def describe_error(answer: RaisedWithFrames) -> dict[str, Any]:
     """Return an exception as JSON. Its `origin` is None if the service raised it."""
-    kind, _, attributes, (_, arguments), _ = codec.read(answer.error, NO_CLASSES)
+    kind, module, attributes, (_, arguments), _ = codec.read(answer.error, NO_CLASSES)
+    public = {name: as_json_value(value) for name, value in attributes.items() if not name.startswith("_")}
+    message = ", ".join(one if type(one) is str else as_text(one) for one in arguments)
+    place, cause = attributes.get(PLACE, ("", None))
+    errors = [{"place": place, "message": cause or message}] if place else []
+    if is_validation_error(kind, module) and type(arguments[-1]) is list:
+        errors = list_errors(place or arguments[0], arguments[1])
+        message = "; ".join(f"{one['message']} - at `{one['place']}`" for one in errors)
     return {
         "type": kind,
-        "message": ", ".join(one if type(one) is str else as_text(one) for one in arguments),
+        "message": message or ", ".join(f"{name}={as_text(value)}" for name, value in public.items()),
+        "attributes": public,
+        "errors": errors,
         "notes": list(map(str, attributes.get("__notes__", ()))),
         "traceback": [{"module": module, "line": line, "function": name} for module, line, name in answer.frames],
         "origin": attributes.get(ORIGIN),

@@ -59,6 +59,7 @@ class Method:
         if any(one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD) for one in parameters):
             raise TypeError(f"{self.title} takes any number of arguments; give it one list or dict instead")
         hints = get_type_hints(function, include_extras=True)
+        self.hints: Final = hints
         self.types: Final[dict[str, Type]] = {one.name: type_of(hints.get(one.name, Any), given) for one in parameters}
         """The parameter types by name, in order."""
         self._names: Final = tuple(self.types)

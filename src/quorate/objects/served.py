@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import cache, cached_property
 from typing import Any, Final
 
+from quorate import features
 from quorate.errors import NotReady
 from quorate.objects.checks.class_values import ClassValues
 from quorate.objects.checks.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
@@ -84,6 +85,11 @@ class Served:
     def has_agreed_values(self) -> bool:
         """Whether clocks and `random` give the agreed values. The ready-made classes alone need no patches."""
         return self.catalogue.has_agreed_values and bool(self.catalogue.classes)
+
+    @property
+    def hides_excluded(self) -> bool:
+        """Whether JSON calls omit a model's fields with `exclude=True`."""
+        return self.catalogue.version_format >= features.EXCLUDED_FIELDS
 
     def begin_call(self) -> None:
         """Prepare the process for running users' code."""

@@ -116,11 +116,13 @@ class _Printer:
         target = f"{kind}({call.name!r})" if call.name else call.kind and kind
         return f"{_BUILT_IN[method]}({', '.join(filter(None, (target, arguments)))})"
 
-    def _word(self, name: str | None, text: str, value: Any) -> str:
+    def _word(self, name: str | None, text: Any, value: Any) -> str:
         """Format a command-line argument, showing both its text and its value if a faulty client made them differ.
 
         The method's annotation decides which of the two it receives.
         """
+        if type(text) is list:  # a repeated parameter of a GET
+            return ", ".join(self._word(name, *word) for word in zip(text, value, strict=True))
         shown = [text] if codec.write(parse_word(text)) == codec.write(value) else [text, value]
         return ("" if name is None else f"{self._name(name)}=") + f"parse({self._items(shown)})"
 

@@ -163,6 +163,8 @@ class Catalogue(msgspec.Struct, array_like=True):
     """Whether methods run in UTC and the C locale (`objects.code.environment`)."""
     has_agreed_values: bool = False
     """Whether clocks and `random` give the agreed values in methods (`objects.code.agreed_values`)."""
+    version_format: int = 0
+    """The state format in which the version was activated, or 0 if that was before format 6."""
 
     def name_of(self, kind: Kind) -> str:
         """Return a class's storage name. It is module-qualified if the short name was taken, and survives a move."""
@@ -178,8 +180,10 @@ read_catalogue: Final = msgspec.msgpack.Decoder(Catalogue).decode
 
 
 def write_catalogue(catalogue: Catalogue) -> bytes:
-    """Encode the catalogue. State format 3 lacks its last two fields, and format 4 the last one."""
-    end = None if catalogue.has_agreed_values else -1 if catalogue.is_portable else -2
+    """Encode the catalogue. State formats 4, 5 and 6 have each added one field."""
+    end = (
+        None if catalogue.version_format else -1 if catalogue.has_agreed_values else -2 if catalogue.is_portable else -3
+    )
     return msgspec.msgpack.encode(msgspec.structs.astuple(catalogue)[:end])
 
 
@@ -191,6 +195,7 @@ def updated(
     new.version, refuses_guesses = version, state_format < features.GUESSES_ONLY_WARN
     if state_format >= features.PORTABLE_ENVIRONMENT and version not in (catalogue.version, catalogue.lenient):
         new.is_portable, new.has_agreed_values = True, state_format >= features.AGREED_VALUES
+        new.version_format = state_format if state_format >= features.VERSION_FORMAT else 0
     new.homes, objections = homes_after(catalogue.homes, catalogue.renamed, own)
     new.renamed = renamed_after(catalogue.renamed, catalogue.homes, new.homes)
     for name in dict.fromkeys(kind.name for kind in own):

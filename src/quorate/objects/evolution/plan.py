@@ -9,11 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from quorate import features
 from quorate.objects.classes import Kind
 from quorate.objects.evolution.fingerprints import name_of_migration
 from quorate.objects.evolution.losses import hidden_by_properties
 from quorate.objects.evolution.migrations import Catalogue, History, likely_mistakes, updated
 from quorate.objects.evolution.near_misses import misplaced
+from quorate.objects.values.hints import classes_of
+from quorate.objects.values.records import excluded_fields
 
 
 class Plan(NamedTuple):
@@ -46,6 +49,12 @@ def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, sta
         changes.append("methods run in UTC and the C locale from this version on")
     if after.has_agreed_values and not before.has_agreed_values:
         changes.append("clocks and `random` give agreed values in methods from this version on, and entropy is refused")
+    is_hiding_new = before.version_format < features.EXCLUDED_FIELDS <= after.version_format
+    types = (method.returns for kind in own.values() for method in kind.methods.values())
+    for cls in sorted(set(classes_of(types)), key=lambda cls: cls.__name__) if is_hiding_new else ():
+        changes += (
+            f"{cls.__name__}.{name}: no longer sent as JSON (exclude=True)" for name in sorted(excluded_fields(cls))
+        )
     return Plan(changes, warnings + unsorted_sets(kinds), objections)
 
 

@@ -13,11 +13,13 @@ from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from itertools import chain, repeat
-from typing import Any, Final
+from typing import Any, Final, get_args
 
 import msgspec
 
-from quorate.objects.values.hints import ANY, Collection, Constrained, Dictionary, Either, Record, Row, Type
+from quorate import features
+from quorate.objects.surroundings import has_feature
+from quorate.objects.values.hints import ANY, Choice, Collection, Constrained, Dictionary, Either, Record, Row, Type
 from quorate.objects.values.instances import StandIn, member_name, plain
 
 _NODES_MAX: Final = 1_000_000
@@ -42,6 +44,14 @@ def alternatives(declared: Type) -> list[Type]:
     if isinstance(declared, Either | Constrained):
         return [one for part in declared.parts for one in alternatives(part)]
     return [declared]
+
+
+def is_text(declared: Type) -> bool:
+    """Whether all values of a type are of the class `str`, so that a dictionary with such keys is a JSON object."""
+    return all(
+        all(type(value) is str for value in get_args(one.hint)) if isinstance(one, Choice) else one.hint is str
+        for one in alternatives(declared)
+    )
 
 
 def tag_of(record: Record) -> tuple[str, str | int]:
@@ -80,7 +90,7 @@ class _Converter:
         if not isinstance(value, Sequence | Set) or isinstance(value, str | bytes | bytearray | memoryview):
             return _scalar(value)
         matching = [one for one in options if type(one) in (Collection, Row, Record)]
-        items = list(map(self.convert, value, _item_types(matching[0] if len(matching) == 1 else ANY, value)))
+        items = list(map(self.convert, value, item_types(matching[0] if len(matching) == 1 else ANY, value)))
         return sorted(items, key=_set_order) if isinstance(value, Set) else items
 
     def _instance(self, value: StandIn, records: list[Record]) -> Any:
@@ -95,10 +105,13 @@ class _Converter:
         pairs = [
             [self.convert(key, of_key), self.convert(one, fields.get(key, of_value))] for key, one in value.items()
         ]
-        return dict(pairs) if all(type(key) is str for key in value) and (value or of_key.hint in (str, Any)) else pairs
+        if value:
+            return dict(pairs) if all(type(key) is str for key in value) else pairs
+        return {} if of_key.hint in (str, Any) or (is_text(of_key) and has_feature(features.PLAIN_JSON)) else []
 
 
-def _item_types(declared: Type, value: Any) -> Any:
+def item_types(declared: Type, value: Any) -> Any:
+    """An endless iterator over the types of the items of a collection or named tuple."""
     if type(declared) is Collection:
         return repeat(declared.parts[0])
     by_position = declared.fields.values() if isinstance(declared, Record) else declared.parts

@@ -23,6 +23,8 @@ from uuid import UUID
 
 import msgspec
 
+from quorate import features
+from quorate.objects.surroundings import has_feature
 from quorate.objects.values.display import alternatives, as_json_value, tag_of
 from quorate.objects.values.hints import (
     ANY,
@@ -38,9 +40,13 @@ from quorate.objects.values.hints import (
     Type,
 )
 from quorate.objects.values.instances import layout_of
-from quorate.objects.values.records import allows_extras, is_model
+from quorate.objects.values.records import allows_extras, field_aliases, is_model
 
+PLACE: Final = "__quorate_place__"
+"""The attribute of an exception with the path of the refused value, and the cause if the message has more than that."""
+_BASE64: Final = re.compile("[A-Za-z0-9+/]*={0,2}")
 _DEPTH_MAX: Final = 100
+_DIGITS_MAX: Final = 1300
 _STEPS_MAX: Final = 1_000_000
 """Maximum number of conversions for one value, since nested unions backtrack."""
 
@@ -77,7 +83,7 @@ def required_fields(record: Record) -> list[str]:
     """The fields that have no constant default. Replicas could not agree on one such as `uuid4`."""
     if issubclass(record.cls, dict) or (layout := layout_of(record.cls)) is None:
         return [name for name in record.fields if name in getattr(record.cls, "__required_keys__", ())]
-    return [name for name, make in layout.fields.items() if make is None and name in _parameters(record)]
+    return [name for name, make in layout.fields.items() if make is None and name in constructor_parameters(record)]
 
 
 class _Reader:
@@ -179,11 +185,14 @@ class _Reader:
             value = dict(zip(types, value[has_tag:], strict=False))
         if type(value) is not dict:
             raise _unexpected(record, value, path)
-        fields, aliases = {}, dict(zip(getattr(record.cls, "__struct_encode_fields__", ()), types, strict=False))
+        fields: dict[str, Any] = {}
+        aliases, is_plain = _aliases(record), has_feature(features.PLAIN_JSON)
         for given, item in _members(value, path):
             name = given if given in types else aliases.get(given, given)
-            if has_tag and given == tag_of(record)[0]:
+            if name is None or (has_tag and given == tag_of(record)[0]):
                 continue
+            if name in fields and is_plain:
+                raise Misfit(f"The field {name} is given twice", f"{path}.{given}")
             if name not in types and not allows_extras(record.cls):
                 raise Misfit(f"{record.name} has only these fields: {', '.join(types)}", f"{path}.{given}")
             fields[name] = self.convert(types.get(name, ANY), item, f"{path}.{given}")
@@ -193,7 +202,15 @@ class _Reader:
             return _construct(record, fields)
         except Exception as error:
             error.add_note(f"{record.name} refused the value at `{path}`")
+            if is_plain:
+                vars(error)[PLACE] = path, None
             raise
+
+
+def _aliases(record: Record) -> abc.Mapping[str, str | None]:
+    if is_model(record.cls) and has_feature(features.PLAIN_JSON):
+        return field_aliases(record.cls)
+    return dict(zip(getattr(record.cls, "__struct_encode_fields__", ()), record.fields, strict=False))
 
 
 def _members(value: dict[Any, Any], path: str) -> abc.ItemsView[str, Any]:
@@ -217,7 +234,7 @@ def _has_tag(record: Record, value: Any) -> bool:
     return type(value) is dict and value.get(field) == tag
 
 
-def _parameters(record: Record) -> dict[str, str]:
+def constructor_parameters(record: Record) -> dict[str, str]:
     """The constructor's parameter for each field that has one."""
     if dataclasses.is_dataclass(record.cls):
         return {one.name: one.name for one in dataclasses.fields(record.cls) if one.init}
@@ -227,7 +244,7 @@ def _parameters(record: Record) -> dict[str, str]:
 
 
 def _construct(record: Record, fields: dict[str, Any]) -> Any:
-    cls, parameters, layout = record.cls, _parameters(record), layout_of(record.cls)
+    cls, parameters, layout = record.cls, constructor_parameters(record), layout_of(record.cls)
     if layout is not None and is_model(cls):
         if layout.validate is None:  # it would read this replica's clock
             return record.adapt(fields)
@@ -239,26 +256,39 @@ def _construct(record: Record, fields: dict[str, Any]) -> Any:
 
 
 def _scalar(declared: Scalar, value: Any, path: str) -> Any:
-    cls, kind = declared.hint, type(value)
-    if kind is cls:
+    cls = declared.hint
+    if type(value) is cls:
         return value
     if issubclass(cls, Enum):
         return _member(cls, value, path)
     if (layout := layout_of(cls)) is not None and layout.base in (str, bytes, int, float, Decimal):
         return cls(_scalar(Scalar(layout.base), value, path))
-    form = TEXT_FORMS.get(cls)
+    if has_feature(features.PLAIN_JSON):
+        value = _normalised(cls, value)
+    form, kind = TEXT_FORMS.get(cls), type(value)
     with suppress(ValueError, TypeError, ArithmeticError, msgspec.ValidationError):
         if kind is str and form is not None and re.fullmatch(form.pattern, value):
             return form.parse(value)
         if kind in (int, Decimal) and cls is float and math.isfinite(value):
             return float(value)
-        if kind is int and cls in (Decimal, Fraction):
+        if kind is int and cls in (int, Decimal, Fraction):
             return cls(value)
         if cls in (bytes, bytearray) and (kind is str or (kind is dict and list(value) == ["base64"])):
             return cls(value.encode() if kind is str else b64decode(value["base64"], validate=True))
     if form is not None:
         raise Misfit(f"Expected a valid `{declared.name}`, such as {form.example}", path)
     raise _unexpected(declared, value, path)
+
+
+def _normalised(cls: type, value: Any) -> Any:
+    """Rewrite what the parsers would read wrongly, or differently in each Python."""
+    if cls is int and type(value) is Decimal and value.is_finite() and value.adjusted() < _DIGITS_MAX:
+        return int(value) if value == int(value) else value  # JSON Schema counts 2.0 as an integer
+    if cls in (time, datetime) and type(value) is str:
+        return re.sub(r"(?<=\.[0-9]{6})[0-9]+", "", value)  # rounding the nanoseconds could change the day
+    if cls in (bytes, bytearray) and type(value) is dict and type(text := value.get("base64")) is str:
+        return value if len(text) % 4 == 0 and _BASE64.fullmatch(text) else {}
+    return value
 
 
 def _member(cls: type[Enum], value: Any, path: str) -> Any:

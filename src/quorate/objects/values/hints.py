@@ -18,7 +18,7 @@ from enum import Enum, EnumType, auto
 from fractions import Fraction
 from functools import cache, cached_property, partial
 from types import NoneType, UnionType
-from typing import Annotated, Any, Final, Literal, TypeVar, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Final, Literal, TypeVar, get_args, get_origin
 from zlib import crc32
 
 import msgspec
@@ -26,7 +26,7 @@ import msgspec
 from quorate.objects.values import codec
 from quorate.objects.values.forms import FORMS
 from quorate.objects.values.instances import MEMBER, Layout, Parts, StandIn, layout_of, parts_of
-from quorate.objects.values.records import is_model
+from quorate.objects.values.records import field_annotations, is_model
 from quorate.objects.values.scopes import Scope
 
 _BINARY: Final = (bytes, bytearray, memoryview)
@@ -366,14 +366,13 @@ class Record(Type):
     @cached_property
     def fields(self) -> dict[str, Type]:
         """The types of its fields."""
-        cls, hints = self.cls, {}
+        cls = self.cls
         if is_model(cls):
             hints = {name: field.annotation for name, field in getattr(cls, "__pydantic_fields__", {}).items()}
             if cls.model_config.get("use_enum_values"):  # such a field holds a member's value, or a member by default
                 hints = {name: hint for name, hint in hints.items() if not _names_an_enum(hint)}
         else:
-            with suppress(NameError, TypeError):  # as for names that only a type checker imports
-                hints = get_type_hints(cls, localns={cls.__name__: cls}, include_extras=True)
+            hints = field_annotations(cls)
         names = hints if self._layout is None else self._layout.fields
         return {name: type_of(hints.get(name, Any), self.given) for name in names}
 

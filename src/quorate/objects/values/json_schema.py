@@ -1,111 +1,252 @@
-"""The JSON Schema of annotations. It covers what `from_json` accepts and what `display` returns."""
+"""The JSON Schema of annotations, for generators of clients. It has one spelling of each type: the one that `display`
+returns. `from_json` accepts others too.
+
+Replicas run it, so its results are part of the state format.
+"""
 
 from __future__ import annotations
 
+import math
 import re
+from collections import abc
+from collections.abc import Callable, Iterable
 from datetime import date, datetime, time
 from decimal import Decimal
 from enum import Enum, Flag
-from fractions import Fraction
-from typing import Any, Final, get_args
+from typing import Annotated, Any, Final, get_args, get_origin
 from uuid import UUID
 
-import msgspec
-
-from quorate.objects.values.display import as_json_value, tag_of
-from quorate.objects.values.from_json import TEXT_FORMS, required_fields
-from quorate.objects.values.hints import Choice, Collection, Constrained, Dictionary, Either, Record, Row, Scalar, Type
+from quorate.objects.values.display import alternatives, as_json_value, is_text, tag_of
+from quorate.objects.values.from_json import TEXT_FORMS, constructor_parameters, required_fields
+from quorate.objects.values.hints import (
+    PRESENT,
+    Choice,
+    Collection,
+    Constrained,
+    Dictionary,
+    Either,
+    Record,
+    Row,
+    Scalar,
+    Type,
+    type_of,
+)
 from quorate.objects.values.instances import layout_of
-from quorate.objects.values.records import allows_extras
+from quorate.objects.values.query import is_repeated, single_word, without_none
+from quorate.objects.values.records import allows_extras, excluded_fields, field_annotations
 
 Schema = dict[str, Any]
 
-_NATIVE: Final = {str: "string", bool: "boolean", type(None): "null"}
-_NUMBERS: Final = {int: "integer", Fraction: "integer", float: "number", Decimal: "number"}
-_FORMATS: Final = {date: "date", UUID: "uuid", datetime: "date-time", time: "time"}
-_LIMITS: Final = {
+_TEXT: Final = {"type": "string"}
+_PLAIN: Final[dict[type, Schema]] = {
+    str: _TEXT,
+    bool: {"type": "boolean"},
+    type(None): {"type": "null"},
+    int: {"type": "integer", "format": "int64"},
+    float: {"type": "number", "format": "double"},
+    Decimal: _TEXT | {"format": "decimal"},
+    UUID: _TEXT | {"format": "uuid"},
+    date: _TEXT | {"format": "date"},
+    datetime: _TEXT | {"format": "date-time"},
+    time: _TEXT | {"examples": ["12:30:00"]},  # the format `time` would require a zone
+}
+_OF_PYDANTIC: Final[dict[str, type]] = {
+    **dict.fromkeys(("AwareDatetime", "PastDatetime", "FutureDatetime"), datetime),
+    **dict.fromkeys(("PastDate", "FutureDate"), date),
+    **dict.fromkeys(("EmailStr", "NaiveDatetime"), str),
+}
+_BOUNDS: Final = {
     "ge": "minimum",
     "gt": "exclusiveMinimum",
     "le": "maximum",
     "lt": "exclusiveMaximum",
-    "pattern": "pattern",
+    "multiple_of": "multipleOf",
 }
+_LENGTHS: Final = {"string": "Length", "array": "Items", "object": "Properties"}
 
 
 def object_schema(properties: dict[str, Schema], required: list[str], *, is_open: bool = False) -> Schema:
-    """The schema of an object with these members."""
-    return {"type": "object", "properties": properties, "required": required, "additionalProperties": is_open}
+    """The schema of an object with these members. For `additionalProperties: true`, generators would make a map."""
+    schema = {"type": "object", "properties": properties, "required": required}
+    return schema if is_open else schema | {"additionalProperties": False}
+
+
+def add_component(components: dict[str, Schema], name: str, describe: Callable[[Schema], Schema]) -> Schema:
+    """Add a schema under a name that no generator confuses with another, and return a reference to it. *describe* gets
+    that reference, since a type may contain itself."""
+    name, taken = re.sub("[^A-Za-z0-9]", "_", name), {one.replace("_", "").lower() for one in components}
+    while name.replace("_", "").lower() in taken:
+        name += "2"
+    reference, components[name] = {"$ref": f"#/components/schemas/{name}"}, {}
+    components[name] = describe(reference)
+    return reference
+
+
+def description_of(documented: Any) -> str:
+    """A docstring on one line, as Python 3.13 strips indentation. Dataclasses and named tuples make one from their
+    signature, which differs between processes and is left out."""
+    text = " ".join(str(documented.__doc__ or "").split())
+    return "" if isinstance(documented, type) and text.startswith(f"{documented.__name__}(") else text
 
 
 class Schemas:
-    """Describes types. Records are collected in `components`, to which the schemas refer as OpenAPI expects."""
+    """Describes types. Records and enums are collected in `components`, to which the schemas refer."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, hides_excluded: bool) -> None:
         self.components: Final[dict[str, Schema]] = {}
-        self._names: dict[tuple[type, str], str] = {}
+        self._hides_excluded = hides_excluded
+        self._references: dict[tuple[Any, ...], Schema] = {}
 
-    def of(self, declared: Type) -> Schema:
-        """Return the schema of a type."""
-        parts = list(map(self.of, declared.parts))
+    def of(self, declared: Type, hint: Any, *, is_result: bool) -> Schema:
+        """The schema of an argument or a result. *hint* is the annotation with its metadata, which *declared* lacks.
+
+        A result has no limits, since nothing checks them when a method changes a model.
+        """
+        hint, *notes = get_args(hint) if get_origin(hint) is Annotated else (hint,)
+        notes = [one for note in notes for one in _unpacked(note)]
+        if declared is PRESENT and (cls := _OF_PYDANTIC.get(getattr(hint, "__name__", ""))):
+            declared = Scalar(cls)
+        schema = self._bare(declared, is_result)
+        schema = schema if is_result else _limited(schema, notes)
+        texts = [text for note in notes if type(text := getattr(note, "description", None)) is str]
+        return schema | {"description": texts[-1]} if texts else schema
+
+    def in_query(self, declared: Type, hint: Any) -> Schema:
+        """The schema of a parameter of a GET, in OpenAPI's default style."""
+        if single_word(declared) is None and not is_repeated(declared):
+            return _TEXT | {"contentMediaType": "application/json", "description": f"`{declared.name}` as JSON"}
+        schema = self.of(declared, hint, is_result=False)
+        if len(without_none(declared)) < len(alternatives(declared)):
+            schema = schema["anyOf"][0] | {word: value for word, value in schema.items() if word != "anyOf"}
+        return schema | {"items": {}} if "anyOf" in schema.get("items", ()) else schema  # Java cannot write a union
+
+    def _bare(self, declared: Type, is_result: bool) -> Schema:
         match declared:
             case Scalar():
-                return _scalar(declared.hint)
+                return self._scalar(declared.hint)
             case Either():
-                return {"anyOf": parts}
+                return self._union(declared, is_result)
             case Constrained():
-                metas = [one for one in get_args(declared.hint) if isinstance(one, msgspec.Meta)]
-                limits = ((word, getattr(meta, name)) for meta in metas for name, word in _LIMITS.items())
-                return parts[0] | {word: limit for word, limit in limits if limit is not None}
+                return self.of(declared.parts[0], declared.hint, is_result=is_result)
             case Choice():  # `typing` caches equal annotations, so their order depends on the process
-                return {"enum": sorted(map(as_json_value, get_args(declared.hint)), key=ascii)}
+                values = sorted(map(as_json_value, get_args(declared.hint)), key=ascii)
+                groups = {cls: [one for one in values if type(one) is cls] for cls in (str, int, bool, type(None))}
+                return _any_of(
+                    _PLAIN[cls] | ({"enum": group} if cls in (str, int) else {})
+                    for cls, group in groups.items()
+                    if group
+                )
             case Record():
-                return {"$ref": f"#/components/schemas/{self._name_of(declared)}"}
-            case Row():
-                return _array(parts, len(parts))
-            case Dictionary():
-                pairs = {"type": "array", "items": _array(parts, 2)}
-                return {"anyOf": [{"type": "object", "additionalProperties": parts[1]}, pairs]}
+                return self._record(declared, is_result, is_tagged=False)
             case Collection():
-                return {"type": "array", "items": parts[0]}
+                return self._collection(declared, is_result)
         return {}
 
-    def _name_of(self, record: Record) -> str:
-        identity = record.cls, " ".join(one.describe() for one in record.given.values())
-        if identity not in self._names:
-            name = re.sub("[^A-Za-z0-9]", "_", record.name)
-            name = self._names[identity] = f"{name}.{len(self._names)}" if name in self._names.values() else name
-            self.components[name] = self._record(record)
-        return self._names[identity]
-
-    def _record(self, record: Record) -> Schema:
-        fields, required = {name: self.of(one) for name, one in record.fields.items()}, required_fields(record)
-        member, tag = tag_of(record)
-        schema = object_schema(fields | {member: {"const": tag}}, required, is_open=allows_extras(record.cls))
-        return (
-            {"anyOf": [_array([*fields.values()], len(required)), schema]} if issubclass(record.cls, tuple) else schema
+    def _union(self, declared: Either, is_result: bool) -> Schema:
+        hints = {type_of(hint).name: hint for hint in get_args(declared.hint)}
+        has_tags = sum(isinstance(one, Record) for one in alternatives(declared)) > 1
+        return _any_of(
+            self._record(one, is_result, is_tagged=True)
+            if has_tags and isinstance(one, Record)
+            else self.of(one, hints.get(one.name), is_result=is_result)
+            for one in declared.parts
         )
 
+    def _collection(self, declared: Collection, is_result: bool) -> Schema:
+        hints = (*get_args(declared.hint), *(None for _ in declared.parts))
+        parts = [self.of(one, hint, is_result=is_result) for one, hint in zip(declared.parts, hints, strict=False)]
+        if isinstance(declared, Row):
+            return _tuple(parts, len(parts), declared.name)
+        if not isinstance(declared, Dictionary):
+            return {"type": "array", "items": parts[0]}
+        members = {"type": "object", "additionalProperties": parts[1]}
+        pairs = {"type": "array", "items": _tuple(parts, 2, "A key and its value")}
+        keys = alternatives(declared.parts[0])
+        if not any(is_text(one) or one.hint is Any for one in keys):
+            return pairs
+        return {} if is_result and not all(map(is_text, keys)) else members  # the keys of each value decide
 
-def _array(items: list[Schema], required: int) -> Schema:
-    return {"type": "array", "prefixItems": items, "minItems": required, "maxItems": len(items)}
+    def _record(self, record: Record, is_result: bool, *, is_tagged: bool) -> Schema:
+        def describe() -> Schema:
+            hints, hidden = field_annotations(record.cls), is_result and self._hides_excluded
+            shown = [name for name in record.fields if not (hidden and name in excluded_fields(record.cls))]
+            fields = {name: self.of(record.fields[name], hints.get(name), is_result=is_result) for name in shown}
+            is_complete = is_result and not issubclass(record.cls, dict)
+            required = [*(constructor_parameters if is_complete else required_fields)(record)]
+            if issubclass(record.cls, tuple):
+                return _tuple([*fields.values()], len(required), ", ".join(fields))
+            if is_tagged:
+                member, tag = tag_of(record)
+                fields[member], required = _PLAIN[type(tag)] | {"enum": [tag]}, [*required, member]
+            required = [name for name in required if name in fields]
+            return object_schema(fields, required, is_open=is_result or allows_extras(record.cls))
+
+        is_tagged &= not issubclass(record.cls, (tuple, dict) if is_result else tuple)
+        name = f"{'Tagged' * is_tagged}{record.name}{'Output' * is_result}"
+        return self._named(record.cls, name, describe, *(one.describe() for one in record.given.values()))
+
+    def _scalar(self, cls: Any) -> Schema:
+        if issubclass(cls, Flag):
+            return _any_of([_TEXT, _PLAIN[int]])
+        if issubclass(cls, Enum):
+            return self._named(cls, cls.__name__, lambda: _TEXT | {"enum": [one.name for one in cls]})
+        cls = cls if (layout := layout_of(cls)) is None else layout.base
+        if cls in (bytes, bytearray):
+            encoded = self._named(bytes, "Base64Bytes", lambda: object_schema({"base64": _TEXT}, ["base64"]))
+            return _any_of([_TEXT, encoded])
+        if cls in TEXT_FORMS and cls not in _PLAIN:
+            return _TEXT | {"examples": [TEXT_FORMS[cls].example.strip('"')]}
+        return _PLAIN.get(cls, {})
+
+    def _named(self, cls: type, name: str, describe: Callable[[], Schema], *type_arguments: str) -> Schema:
+        def described(reference: Schema) -> Schema:
+            self._references[identity] = reference
+            text = "" if cls is bytes else description_of(cls)
+            return describe() | ({"description": text} if text else {})
+
+        identity = cls, name, *type_arguments
+        return self._references.get(identity) or add_component(self.components, name, described)
 
 
-def _scalar(cls: Any) -> Schema:
-    if issubclass(cls, Flag):
-        return {"type": ["string", "integer"]}
-    if issubclass(cls, Enum):
-        return {
-            "enum": [*dict.fromkeys([*cls.__members__, *(one.value for one in cls if type(one.value) in (str, int))])]
-        }
-    cls = cls if (layout := layout_of(cls)) is None else layout.base
-    if cls in (bytes, bytearray):
-        return {"anyOf": [{"type": "string"}, object_schema({"base64": {"type": "string"}}, ["base64"])]}
-    if cls in _NUMBERS:
-        return {"type": [_NUMBERS[cls], "string"], "pattern": f"^({TEXT_FORMS[cls].pattern})$"}
-    if cls in (datetime, time):  # the standard formats require a time zone
-        return {"type": "string", "anyOf": [{"format": _FORMATS[cls]}, {"pattern": r"[0-9]{2}:[0-9]{2}:[0-9]{2}"}]}
-    if cls in _FORMATS:
-        return {"type": "string", "format": _FORMATS[cls]}
-    if cls in TEXT_FORMS:
-        return {"type": "string", "examples": [TEXT_FORMS[cls].example.strip('"')]}
-    return {"type": _NATIVE[cls]} if cls in _NATIVE else {}
+def _any_of(schemas: Iterable[Schema]) -> Schema:
+    options = [one for schema in schemas for one in schema.get("anyOf", [schema])]
+    if len({ascii(one) for one in options if one.get("type") != "null"}) > 1:
+        # For a map or a format beside other types, generated Java does not compile.
+        if any("additionalProperties" in one for one in options):
+            return {}
+        options = [_TEXT if one.get("type") == "string" and "format" in one else one for one in options]
+    options = list({ascii(one): one for one in options}.values())
+    return {} if {} in options or not options else options[0] if len(options) == 1 else {"anyOf": options}
+
+
+def _tuple(items: list[Schema], required: int, description: str) -> Schema:
+    """Few tools read `prefixItems`, so only the description has the order."""
+    limits = {"minItems": required, "maxItems": len(items)}
+    return {"type": "array", "items": _any_of(items), **limits, "description": description}
+
+
+def _unpacked(note: Any) -> list[Any]:
+    """Pydantic's `Field` keeps its limits in a list of further metadata."""
+    inner = getattr(note, "metadata", None)
+    return [note, *inner] if isinstance(inner, abc.Sequence) else [note]
+
+
+def _limited(schema: Schema, notes: list[Any]) -> Schema:
+    """Add the limits of msgspec, pydantic and annotated-types, which all use the same attributes."""
+    if "anyOf" in schema:
+        return schema | {"anyOf": [_limited(one, notes) for one in schema["anyOf"]]}
+    words, kind, is_decimal = {}, schema.get("type"), schema.get("format") == "decimal"
+    if kind in ("integer", "number") or is_decimal:
+        words = _BOUNDS
+    elif kind in _LENGTHS:
+        words = {"min_length": f"min{_LENGTHS[kind]}", "max_length": f"max{_LENGTHS[kind]}"}
+    limits: Schema = {"pattern": f"^({TEXT_FORMS[Decimal].pattern})$"} if is_decimal else {}
+    for note in notes:
+        for name, word in words.items():
+            limit = getattr(note, name, None)
+            if type(limit) is int or (isinstance(limit, float | Decimal) and math.isfinite(limit)):
+                limits[word] = limit if type(limit) is int else float(limit)
+        pattern = getattr(note, "pattern", None)
+        if kind == "string" and type(pattern := getattr(pattern, "pattern", pattern)) is str:
+            limits["pattern"] = pattern
+    return schema | limits

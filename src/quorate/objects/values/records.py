@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable
 from copy import deepcopy
 from functools import partial
-from typing import Any
+from typing import Annotated, Any, get_type_hints
 
 import msgspec
 
@@ -21,6 +21,32 @@ def is_model(cls: type[Any]) -> bool:
 def allows_extras(cls: type[Any]) -> bool:
     """Whether *cls* is a pydantic model that keeps unknown fields."""
     return is_model(cls) and cls.model_config.get("extra") == "allow"
+
+
+def excluded_fields(cls: type[Any]) -> set[str]:
+    """The fields that a pydantic class keeps out of its JSON."""
+    return {name for name, field in getattr(cls, "__pydantic_fields__", {}).items() if field.exclude}
+
+
+def field_aliases(cls: type[Any]) -> dict[str, str | None]:
+    """The field for each other name in a pydantic model's own JSON. It is None for a computed field."""
+    aliases: dict[str, str | None] = {}
+    for name, field in getattr(cls, "__pydantic_computed_fields__", {}).items():
+        aliases |= dict.fromkeys((name, field.alias or name))
+    for name, field in getattr(cls, "__pydantic_fields__", {}).items():
+        spellings = field.serialization_alias, *getattr(field.validation_alias, "choices", [field.validation_alias])
+        aliases |= {one: name for one in spellings if type(one) is str}
+    return aliases
+
+
+def field_annotations(cls: type[Any]) -> dict[str, Any]:
+    """The annotations of a record's fields, with their metadata. A pydantic `Field` counts as metadata."""
+    if is_model(cls):
+        return {name: Annotated[field.annotation, field] for name, field in cls.__pydantic_fields__.items()}
+    try:
+        return get_type_hints(cls, localns={cls.__name__: cls}, include_extras=True)
+    except (NameError, TypeError):  # as for names that only a type checker imports
+        return {}
 
 
 def is_constant(make: Any) -> bool:

@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import Any
 
 from quorate.objects.values import codec
+from quorate.objects.values.display import as_json_value, as_text
 
 
 def is_validation_error(name: str, module: str) -> bool:
@@ -30,6 +31,19 @@ def arguments_of(error: Any, sendable: Callable[[Any], Any]) -> tuple[str, list[
 
 def _in_context(value: Any, sendable: Callable[[Any], Any]) -> Any:
     return sendable(str(value) if isinstance(value, BaseException) else value)
+
+
+def list_errors(path: str, errors: list[Any]) -> list[dict[str, Any]]:
+    """Describe the errors of the model at *path* as JSON, without their input, which may be secret."""
+    return [
+        {
+            "place": path + "".join("[*]" if step == "*" else f".{step}" for step in place),
+            "message": message or ", ".join([kind, *(f"{name}: {as_text(one)}" for name, one in context.items())]),
+            "type": kind,
+            "context": as_json_value(context),
+        }
+        for kind, place, _, context, message in errors
+    ]
 
 
 def validation_error(title: str, errors: list[Any]) -> Exception | None:
