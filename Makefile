@@ -4,6 +4,7 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
+GENERATORS := $(VENV)/generators
 ARGS ?=
 PROFILE := release
 CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
@@ -69,7 +70,7 @@ PASSES := test-with-clusters site test-without-native test-on-debian-python test
 .PHONY: $(PASSES)
 
 test-with-clusters: WORKERS = 2
-test-with-clusters:
+test-with-clusters: $(GENERATORS)/.python
 	@set -o pipefail; $(PYTEST) --tier full -m processes --durations 10 2>&1 | while IFS= read -r line; do echo "clusters: $$line"; done
 
 test-without-clusters: WORKERS = $$(($(CORES) < 4 ? $(CORES) : 4))
@@ -85,7 +86,7 @@ test-on-debian-python:
 test-on-newest-python:
 	$(call on_python,$(NEWEST_PYTHON),$(ALL_OBJECTS) $(addprefix --ignore ,$(COSTLY_OBJECTS)))
 
-test-long: $(FOR_TESTS) native-checked  ## What CI leaves out: long samples of seeds, attacks and small worlds.
+test-long: $(FOR_TESTS) native-checked $(GENERATORS)/.others  ## What CI leaves out: long samples of seeds, attacks and small worlds.
 	$(PYTEST) --tier long $(ARGS)
 ifeq ($(ARGS),)
 	QUORATE_NATIVE=0 $(PYTEST) -m 'not processes' $(TESTS_IN_PYTHON)
@@ -143,6 +144,26 @@ random-scripts: $(VENV)/.installed-for-development native  ## 100,000 random Lua
 .PHONY: rolling-upgrade
 rolling-upgrade: $(VENV)/.installed native  ## Upgrade a cluster of an earlier commit under load, and check that nothing is lost; ARGS="--from COMMIT".
 	@$(BIN)/python tools/rolling_upgrade.py $(ARGS)
+
+.PHONY: http-clients
+http-clients: $(FOR_TESTS) native $(GENERATORS)/.others  ## Clients in Python, TypeScript, Java and Go against the HTTP gateway behind nginx, and schemathesis.
+	$(BIN)/pytest tests/end_to_end/test_http_clients.py $(ARGS)
+
+# The generators of OpenAPI clients. Those in Python have their own environment, as they need other versions than the lock's.
+$(GENERATORS)/.python: | $(BIN)/python
+	@$(BIN)/python -m venv $(GENERATORS)
+	@$(GENERATORS)/bin/pip install --quiet --disable-pip-version-check openapi-python-client==0.29.1
+	@touch $@
+
+$(GENERATORS)/.others: $(GENERATORS)/.python
+	@type -P npm >/dev/null || $(call apt_install,nodejs npm)
+	@{ type -P mvn && type -P javac; } >/dev/null || $(call apt_install,maven default-jdk-headless)
+	@type -P go >/dev/null || $(call apt_install,golang-go)
+	@$(GENERATORS)/bin/pip install --quiet --disable-pip-version-check schemathesis==4.32.5
+	@npm install --silent --prefix $(GENERATORS) openapi-typescript@7.13 openapi-fetch@0.17 typescript@5.9 @types/node@20
+	@mvn --quiet --batch-mode dependency:copy -Dartifact=org.openapitools:openapi-generator-cli:7.27.0 \
+	  -DoutputDirectory=$(abspath $(GENERATORS)) -Dmdep.stripVersion
+	@touch $@
 
 .PHONY: deploy-check
 deploy-check: $(VENV)/.installed-for-development  ## Check the files in deploy with the tools that are installed.

@@ -6,7 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 packages=
 for pair in redis-server:redis-server redis-benchmark:redis-tools chromium:chromium ip:iproute2 fusermount3:fuse3 \
-  faketime:faketime curl:curl; do
+  faketime:faketime curl:curl nginx:nginx-light; do
   type -P "${pair%:*}" >/dev/null || packages+=" ${pair#*:}"
 done
 if [ "${QUORATE_NATIVE:-1}" != 0 ] && ! { cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1; then
