@@ -306,9 +306,9 @@ def test_a_version_that_only_the_batches_name(operator: Operator, tmp_path: Path
     operator.kill()
 
     operator.run("rm -r shop/replica-0/versions")  # as a folder of release 0.4.0
-    lacks = f"WARNING: it lacks version {version_of(WITH_A_FEE.encode())}"
+    lacks = f"file lacks version {version_of(WITH_A_FEE.encode())}"
     for command in ("backup ../shop/replica-0 file", "verify file --keys ../shop"):
-        printed = operator.run(f"cd desk && quorate {command}")
+        printed = operator.run(f"cd desk && quorate {command}", code=1)
         assert (lacks in printed, "complete" in printed) == (True, False)
     restore = "cd desk && quorate restore file --keys ../shop"
     refused = operator.run(f"{restore} new", code=2)
