@@ -88,13 +88,13 @@ class _Run(NamedTuple):
         """Add an increment. Raises Gap if it lacks a class version, unless a new full backup would lack that too."""
         self.backups.increment(self.path, span)
         archive = self._judge()
-        lacking = set(archive.lacking_versions(archive.latest())) - (span[0].needs - {UNKNOWN_VERSION})
-        if not lacking:
-            return archive
-        if not may_retry or UNKNOWN_VERSION in lacking or not self.backups.obtain(lacking):
-            raise Gap(f"its batches need version {min(lacking)} of the classes, which could not be fetched")
-        archive.latest()[-1].path.unlink()
-        return self._increment(span, may_retry=False)
+        lacking = set(archive.lacking_versions(archive.latest()))
+        if may_retry and lacking - {UNKNOWN_VERSION} and self.backups.obtain(lacking):
+            archive.latest()[-1].path.unlink()
+            return self._increment(span, may_retry=False)
+        if avoidable := lacking - (span[0].needs - {UNKNOWN_VERSION}):
+            raise Gap(f"its batches need version {min(avoidable)} of the classes, which could not be fetched")
+        return archive
 
     def _judge(self) -> Archive:
         def report(share: float, what: str) -> None:

@@ -253,9 +253,9 @@ class Restorer:
         if isinstance(service := executor.service, ObjectsService):
             if self._choices.checks_upgrade and self._module is None:
                 classes.upgrade(service, configuration.service, executor.administrator)
+            classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             if not self._choices.adopts:
                 classes.require_versions(service)
-            classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
             service.raise_token_floor(max(self._time, executor.time))
         return executor.state()
