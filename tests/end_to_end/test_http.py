@@ -22,7 +22,7 @@ from fastapi.middleware.cors import CORSMiddleware
 
 import quorate
 from quorate.host.system import allow_open_files
-from quorate.http import Gateway, bodies, server
+from quorate.http import Gateway, admission, bodies, server
 from quorate.local.addresses import LOOPBACK, free_ports
 from support import scraping
 from support.certificates import Authority
@@ -194,13 +194,11 @@ def test_it_can_be_mounted_and_reports_an_unknown_outcome(web):
     asyncio.run(run())
 
 
-@pytest.mark.parametrize(
-    "limit", ["CONNECTIONS_MAX", "HEAD_BYTES_MAX", "REQUEST_SECONDS", "UNAUTHENTICATED_SECONDS", "UNAUTHENTICATED_MAX"]
-)
+@pytest.mark.parametrize("limit", ["CONNECTIONS_MAX", "HEAD_BYTES_MAX", "REQUEST_SECONDS", "UNAUTHENTICATED_SECONDS"])
 def test_a_connection_beyond_a_limit_is_closed(web, monkeypatch, limit):
     monkeypatch.setattr(server, "REQUEST_SECONDS", 3600)
-    monkeypatch.setattr(server, "UNAUTHENTICATED_SECONDS", 3600)
-    monkeypatch.setattr(server, limit, 0)
+    monkeypatch.setattr(admission, "UNAUTHENTICATED_SECONDS", 3600)
+    monkeypatch.setattr(server if hasattr(server, limit) else admission, limit, 0)
 
     def send_half_a_request(address):
         with suppress(ConnectionResetError, BrokenPipeError), socket.create_connection(address, 60) as connection:
@@ -420,3 +418,33 @@ def test_strangers_and_uploads_do_not_use_up_a_gateway_with_little_memory(web, h
             assert call() == 200
     gateway.terminate()
     assert gateway.wait(120) == 0
+
+
+def test_a_client_may_open_many_connections_before_it_uses_them(web, monkeypatch):
+    monkeypatch.setattr(admission, "UNAUTHENTICATED_SECONDS", 3600)
+    monkeypatch.setattr(admission, "UNAUTHENTICATED_MAX", 1)
+    monkeypatch.setattr(admission, "WAITING_MAX", 10)
+    monkeypatch.setattr(admission, "GRACE_SECONDS", 0.5)
+
+    def call_on_all(address):
+        with ExitStack() as stack:
+            connections = [stack.enter_context(closing(HTTPConnection(*address, timeout=120))) for _ in range(12)]
+            for connection in connections[:-1]:
+                connection.connect()
+            assert connections[0].sock.recv(1) == b"", "the eleventh has displaced it"
+            connections[1].request("GET", "/Purse/a/echo", headers={"host": "other.example"})
+            assert json.load(connections[1].getresponse())["status"] == 403
+            for connection in connections[2:]:
+                connection.request("GET", "/Purse/a/echo")
+                assert connection.getresponse().status == 200
+            with suppress(ConnectionResetError):
+                assert connections[1].sock.recv(1) == b"", "it had the share of strangers"
+
+    async def run():
+        async with quorate.connect("data", wait_seconds=0) as cluster, asyncio.TaskGroup() as tasks:
+            running, listener = server.Server(Gateway(cluster), None), socket.create_server((LOOPBACK, 0))
+            tasks.create_task(running.serve([listener]))
+            await asyncio.to_thread(call_on_all, listener.getsockname())
+            running.should_exit = True
+
+    asyncio.run(run())

@@ -98,6 +98,7 @@ async def _serve(
     as_json: bool,
 ) -> None:
     from quorate.http import Gateway
+    from quorate.http.admission import WAITING_MAX
     from quorate.http.server import CONNECTIONS_MAX, Server
 
     startup, token = Startup(patience), read_password(directory, TOKEN_FILE)
@@ -106,7 +107,7 @@ async def _serve(
         raise ConfigurationError(f"this gateway needs a token: (umask 077; openssl rand -hex 16 > {path})")
     if not await startup.wait_for_addresses(address, metrics):
         return
-    allow_open_files(2 * CONNECTIONS_MAX)
+    allow_open_files(2 * CONNECTIONS_MAX + WAITING_MAX)
     async with connect(directory, NO_WAIT) as client:
         server = Server(Gateway(client, token=token, timeout=timeout), certificate.context if certificate else None)
         with (

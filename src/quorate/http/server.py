@@ -15,6 +15,7 @@ import uvicorn
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from quorate.gateways.traffic import Traffic
+from quorate.http.admission import Admission
 from quorate.http.gateway import Gateway
 
 CONNECTIONS_MAX: Final = 4096
@@ -22,11 +23,6 @@ HEAD_BYTES_MAX: Final = 64 << 10
 HEADERS_MAX: Final = 200
 REQUEST_SECONDS: Final = 30
 """Time within which a request must arrive completely, and after which an idle connection is closed."""
-UNAUTHENTICATED_MAX: Final = 256
-UNAUTHENTICATED_SECONDS: Final = 5
-"""Time within which a new connection must finish its TLS handshake, and show the token."""
-_GRACE_SECONDS: Final = 0.5
-"""Time for which an unauthenticated connection is safe from being displaced by a newer one."""
 _DRAIN_SECONDS: Final = 5
 
 
@@ -38,32 +34,25 @@ class _Connection(HttpToolsProtocol):
 
     def __init__(self, server: Server, accepted: socket.socket) -> None:
         super().__init__(server.config, server.server_state, {})
-        self._gateway, self._unauthenticated = server.gateway, server.unauthenticated
+        self._gateway, self._admission = server.gateway, server.admission
         self._token = self._gateway.token
         self._opening = self.loop.create_task(self._open(accepted, server.tls))
-        self._await_token()
+        self._admission.restrict(self.abort)
 
     async def _open(self, accepted: socket.socket, tls: ssl.SSLContext | None) -> None:
         try:
             accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             await self.loop.connect_accepted_socket(lambda: self, accepted, ssl=tls)
         except OSError:  # a failed handshake
-            self._stop_awaiting_token()
-
-    def _await_token(self) -> None:
-        timer = self.loop.call_later(UNAUTHENTICATED_SECONDS, self.abort)
-        self._unauthenticated[self] = self.loop.time(), timer
-
-    def _stop_awaiting_token(self) -> None:
-        if self in self._unauthenticated:
-            self._unauthenticated.pop(self)[1].cancel()
+            self._admission.release(self.abort)
 
     def abort(self) -> None:
         """Close the connection at once, even during its handshake."""
-        self._stop_awaiting_token()
-        self._opening.cancel()
-        if self.transport is not None:
+        self._admission.release(self.abort)
+        if self in self.connections:
             self.transport.abort()
+        else:
+            self.loop.call_soon(self._opening.cancel)  # by then it has begun, and owns the socket
 
     def data_received(self, data: bytes) -> None:
         self._is_incomplete = True
@@ -102,7 +91,7 @@ class _Connection(HttpToolsProtocol):
     def on_headers_complete(self) -> None:
         if self.parser.get_method() == b"CONNECT":
             raise ValueError("this is no proxy")
-        if self in self._unauthenticated or self._token != self._gateway.token:
+        if self._admission.is_restricted(self.abort) or self._token != self._gateway.token:
             self._authenticate()
         if not self.parser.should_upgrade():
             super().on_headers_complete()
@@ -110,15 +99,17 @@ class _Connection(HttpToolsProtocol):
     def _authenticate(self) -> None:
         self._token = self._gateway.token
         if self._gateway.admits(dict(self.scope)):
-            self._stop_awaiting_token()
+            self._admission.release(self.abort)
         elif self.cycle is not None and not self.cycle.response_complete:
             raise ValueError("each pipelined request would take memory")
-        elif self not in self._unauthenticated:
-            self._await_token()
+        else:
+            self._admission.restrict(self.abort)
 
     def on_response_complete(self) -> None:
         if self.cycle.response_complete:
             self.cycle.body = bytearray()  # of a refused request
+            if self.cycle.more_body:  # the rest of it would fill the buffers of TLS
+                self._admission.restrict(self.abort)
         super().on_response_complete()
 
     def on_body(self, body: bytes) -> None:
@@ -134,7 +125,7 @@ class _Connection(HttpToolsProtocol):
         super().on_message_complete()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._stop_awaiting_token()
+        self._admission.release(self.abort)
         self._cancel_deadline()
         super().connection_lost(exc)
 
@@ -165,36 +156,18 @@ class Server(uvicorn.Server):
         super().__init__(config)
         self.gateway: Final = gateway
         self.tls: Final = tls
-        self.unauthenticated: Final[dict[_Connection, tuple[float, asyncio.TimerHandle]]] = {}
-        """The connections that have not shown the token, oldest first, each with its start and its deadline."""
-        self._accepting: list[asyncio.Task[None]] = []
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        """Accept connections here, since uvicorn would not count them during their TLS handshakes."""
+        """Begin to accept connections."""
         await super().startup([])
-        self._accepting = [asyncio.create_task(self._accept(listener)) for listener in sockets or ()]
+        self.admission = Admission(self._open)
+        self._accepting = asyncio.create_task(self.admission.run(sockets or []))
 
-    async def _accept(self, listener: socket.socket) -> None:
-        loop = asyncio.get_running_loop()
-        listener.setblocking(False)
-        listener.listen(CONNECTIONS_MAX)
-        while True:
-            try:
-                accepted, _ = await loop.sock_accept(listener)
-            except OSError:  # the peer has gone, or the process has too many files
-                await asyncio.sleep(0.05)
-                continue
-            if len(self.server_state.connections) >= CONNECTIONS_MAX:
-                accepted.close()
-            else:
-                _Connection(self, accepted)
-            await asyncio.sleep(0)
-            while len(self.unauthenticated) > UNAUTHENTICATED_MAX:  # meanwhile, newer ones wait in the backlog
-                oldest, (since, _) = next(iter(self.unauthenticated.items()))
-                if loop.time() - since < _GRACE_SECONDS:
-                    await asyncio.sleep(0.01)
-                else:
-                    oldest.abort()
+    def _open(self, accepted: socket.socket) -> None:
+        if len(self.server_state.connections) < CONNECTIONS_MAX:
+            _Connection(self, accepted)
+        else:
+            accepted.close()
 
     def traffic(self) -> Traffic:
         """Return a snapshot of the statistics."""
@@ -208,10 +181,7 @@ class Server(uvicorn.Server):
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         """End the watches, and finish the calls in progress."""
-        for task in self._accepting:
-            task.cancel()
-        await asyncio.gather(*self._accepting, return_exceptions=True)
-        for connection in list(self.unauthenticated):
-            connection.abort()
+        self._accepting.cancel()
+        await asyncio.wait([self._accepting])
         self.gateway.end_watches()
         await super().shutdown(sockets)

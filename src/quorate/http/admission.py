@@ -1,0 +1,101 @@
+"""Accepts connections, and keeps those without the token to a small share.
+
+uvicorn could not do that: it learns of a connection only after its TLS handshake.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Callable
+from typing import Final
+
+WAITING_MAX: Final = 4096
+"""Sockets that have sent nothing yet, or wait for room. They have no buffers. A further one displaces the oldest."""
+UNAUTHENTICATED_MAX: Final = 256
+UNAUTHENTICATED_SECONDS: Final = 10
+"""Time for which a socket may wait, and then the time within which it must show the token."""
+GRACE_SECONDS: Final = 3
+"""Time for which an unauthenticated connection is safe from being displaced by a newer one."""
+
+Abort = Callable[[], None]
+
+
+class Admission:
+    """Passes each socket to *serve* once its peer has sent something, and there is room among the unauthenticated."""
+
+    def __init__(self, serve: Callable[[socket.socket], object]) -> None:
+        self._serve, self._loop = serve, asyncio.get_running_loop()
+        self._waiting: Final[dict[socket.socket, asyncio.TimerHandle]] = {}
+        self._readable: Final[dict[socket.socket, None]] = {}
+        self._has_readable: Final = asyncio.Event()
+        self._unauthenticated: Final[dict[Abort, tuple[float, asyncio.TimerHandle]]] = {}
+        """The start and the deadline of each connection, oldest first, by the function that closes it."""
+
+    async def run(self, listeners: list[socket.socket]) -> None:
+        """Accept connections until cancelled, and then close the unauthenticated ones."""
+        try:
+            await asyncio.gather(self._admit(), *map(self._accept, listeners))
+        finally:
+            for accepted in list(self._waiting):
+                self._drop(accepted)
+            for abort in list(self._unauthenticated):
+                abort()
+
+    def restrict(self, abort: Abort) -> None:
+        """Count a connection as unauthenticated. *abort* must close it, and call `release`."""
+        if abort not in self._unauthenticated:
+            self._unauthenticated[abort] = self._loop.time(), self._loop.call_later(UNAUTHENTICATED_SECONDS, abort)
+
+    def is_restricted(self, abort: Abort) -> bool:
+        """Whether a connection counts as unauthenticated."""
+        return abort in self._unauthenticated
+
+    def release(self, abort: Abort) -> None:
+        """Stop counting a connection that has shown the token, or is closed."""
+        if abort in self._unauthenticated:
+            self._unauthenticated.pop(abort)[1].cancel()
+
+    async def _accept(self, listener: socket.socket) -> None:
+        listener.setblocking(False)
+        listener.listen(WAITING_MAX)
+        while True:
+            try:
+                accepted, _ = await self._loop.sock_accept(listener)
+            except OSError:  # the peer has gone, or the process has too many files
+                await asyncio.sleep(0.05)
+                continue
+            if len(self._waiting) >= WAITING_MAX:
+                self._drop(next(iter(self._waiting)))
+            self._waiting[accepted] = self._loop.call_later(UNAUTHENTICATED_SECONDS, self._drop, accepted)
+            self._loop.add_reader(accepted.fileno(), self._note_readable, accepted)
+            await asyncio.sleep(0)
+
+    def _note_readable(self, accepted: socket.socket) -> None:
+        self._loop.remove_reader(accepted.fileno())
+        self._readable[accepted] = None
+        self._has_readable.set()
+
+    async def _admit(self) -> None:
+        while await self._has_readable.wait():
+            if not self._readable:
+                self._has_readable.clear()
+            elif len(self._unauthenticated) < UNAUTHENTICATED_MAX:
+                accepted = next(reversed(self._readable))  # the newest, so that no caller queues behind a flood
+                self._stop_waiting(accepted)
+                self._serve(accepted)
+            else:
+                abort, (since, _) = next(iter(self._unauthenticated.items()))
+                if self._loop.time() - since < GRACE_SECONDS:
+                    await asyncio.sleep(0.01)
+                else:
+                    abort()
+
+    def _stop_waiting(self, accepted: socket.socket) -> None:
+        self._loop.remove_reader(accepted.fileno())
+        self._waiting.pop(accepted).cancel()
+        self._readable.pop(accepted, None)
+
+    def _drop(self, accepted: socket.socket) -> None:
+        self._stop_waiting(accepted)
+        accepted.close()
