@@ -636,7 +636,7 @@ def test_a_backup_that_a_change_interrupts_begins_again(start_cluster, tmp_path)
 
     directory, changes = start_cluster(with_redis=False).wait_until_up().directory, ["clock_skew_ms=6000"]
     with (tmp_path / "backup").open("w+b") as out:
-        Backups(directory, lambda path: "", tell, 90).full(out, stable=False)
+        Backups(directory, lambda path: "", tell, 90).full(out, tmp_path / "backup", stable=False)
     done("verify", tmp_path / "backup", "--keys", directory)
 
 

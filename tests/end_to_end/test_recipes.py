@@ -41,7 +41,7 @@ def kubernetes_job(client, home):
 def test_a_scheduled_backup_displaces_the_oldest_only_if_it_succeeds(start_cluster, tmp_path, job):
     def run_job():
         code = subprocess.run(["sh", "-ec", script], cwd=tmp_path, timeout=scaled(60), check=False).returncode
-        return code, sorted((tmp_path / "backups").iterdir())
+        return code, sorted((tmp_path / "backups").glob("[!.]*"))
 
     cluster = start_cluster("--replicas", "1", with_redis=False).wait_until_up()
     script = job(cluster.directory / "client", tmp_path).replace("quorate ", f"{sys.executable} -m quorate ")
@@ -53,6 +53,7 @@ def test_a_scheduled_backup_displaces_the_oldest_only_if_it_succeeds(start_clust
     assert (code, files[:-1]) == (0, old)
     assert json.loads(done("verify", files[-1], "--keys", cluster.directory, "--certified", "--json"))["keys"] == 1
     cluster.end()
+    script = script.replace("quorate backup", "quorate backup --timeout 1")
     assert run_job() == (1, files)
 
 
