@@ -2,6 +2,7 @@
 
 from array import array
 from collections.abc import Callable, Iterable, Sequence
+from mmap import mmap
 from typing import Any, Protocol
 
 from quorate.client.operation_queue import OperationQueue as OperationQueue
@@ -19,6 +20,15 @@ INTERFACE: int
 
 def watch_for_failures() -> None:
     """From now on failures are noted, and each panic in any thread is one. After the first no turn is taken."""
+
+class Watchdog:
+    """A thread that replaces the process when a call uses *limit* and *grace* microseconds without a heartbeat."""
+
+    def __init__(
+        self, file: mmap, cells: array[int], limit: int, grace: int, command: list[bytes], environment: list[bytes]
+    ) -> None: ...
+    def stop(self) -> None:
+        """End the thread."""
 
 def note_failure(reason: str) -> str:
     """Note a failure. Returns the first one."""

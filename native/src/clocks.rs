@@ -10,10 +10,15 @@ pub fn wall() -> i64 {
     read(libc::CLOCK_REALTIME)
 }
 
+/// The CPU time of this process.
+pub fn cpu() -> i64 {
+    read(libc::CLOCK_PROCESS_CPUTIME_ID)
+}
+
 fn read(clock: libc::clockid_t) -> i64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: the kernel writes the time into this place, which lives as long as the call. It cannot fail, as Linux has
-    // both clocks.
+    // these clocks.
     unsafe { libc::clock_gettime(clock, &mut time) };
     time.tv_sec * 1_000_000 + time.tv_nsec / 1000
 }

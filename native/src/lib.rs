@@ -26,10 +26,11 @@ mod signatures;
 mod state;
 mod traffic;
 mod votes;
+mod watchdog;
 mod wire;
 
 /// Changes whenever a function or a class of this module changes. `quorate.native.INTERFACE` has to be the same.
-const INTERFACE: u32 = 68;
+const INTERFACE: u32 = 69;
 
 #[pymodule]
 fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
@@ -37,6 +38,7 @@ fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(failure::watch_for_failures, module)?)?;
     module.add_function(wrap_pyfunction!(failure::note_failure, module)?)?;
     module.add_function(wrap_pyfunction!(failure::raise_if_failed, module)?)?;
+    module.add_class::<watchdog::Watchdog>()?;
     // Messages and their MACs.
     module.add_function(wrap_pyfunction!(codec::read_message, module)?)?;
     module.add_function(wrap_pyfunction!(codec::read_envelope, module)?)?;

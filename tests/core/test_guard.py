@@ -14,6 +14,7 @@ from types import FunctionType
 import pytest
 
 from quorate.config import Settings
+from quorate.core.effects import Restart
 from quorate.core.guard import FULL, NoAttempts
 from quorate.core.ports import Context
 from quorate.core.state import Mode
@@ -43,11 +44,22 @@ class Asking:
 
 
 def change(group: Group, method: str, instead: Callable[..., object], *numbers: int) -> None:
-    """Put *instead* in the place of a method of the services, of all by default. It gets the old one first."""
+    """Put *instead* in the place of a method of the services, of all by default. It gets the old one first, and
+    stays when a replica replaces its process."""
+    replace_process = group.replace_process
+
+    def patch(number: int) -> None:
+        former = getattr(group.services[number], method)
+        setattr(group.services[number], method, lambda *arguments: instead(former, *arguments))
+
+    def replace_and_patch(number: int, effect: Restart) -> None:
+        replace_process(number, effect)
+        if not numbers or number in numbers:
+            patch(number)
+
     for number in numbers or range(len(group.services)):
-        service = group.services[number]
-        former = getattr(service, method)
-        setattr(service, method, lambda *arguments, former=former: instead(former, *arguments))
+        patch(number)
+    group.replace_process = replace_and_patch
 
 
 def executed(group: Group) -> list[int]:
@@ -390,7 +402,7 @@ def test_guard_6_a_service_that_cannot_go_back_fetches_its_state() -> None:
 
     def execute(former: Callable[..., bytes], operation: bytes, context: Context) -> bytes:
         if operation == b"add 5" and is_short[0]:
-            raise MemoryError
+            raise NotReady("a file is missing")
         return former(operation, context)
 
     def revert(former: object) -> None:

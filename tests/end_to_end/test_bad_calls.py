@@ -10,13 +10,18 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import quorate
+from quorate import native
+from quorate.folders.folder import load_configuration
+from quorate.runtime.disk.attempts import read_notes
 from quorate.runtime.lifetime import LOCK_FILE
-from support.clusters import Helpers, run_quorate
+from support.clusters import Helpers, eventually, run_quorate
 from support.deadlines import scaled
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.real_starts]
 
-CLASSES = """import ctypes, re, resource, quorate
+CLASSES = """import ctypes, itertools, re, resource, quorate
+
+_numbers, _is_torn = itertools.count(1), []
 
 def ways(n):
     return 1 if n < 2 else ways(n - 1) + ways(n - 2)
@@ -28,9 +33,13 @@ class Shop:
 
     def sell(self) -> int:
         self.sold += 1
-        return self.sold + len(self.items)
+        return self.sold + len(self.items) + len(_is_torn)
+
+    def number(self) -> int:
+        return next(_numbers)
 
     def loop(self) -> None:
+        _is_torn.append(True)
         while True:
             self.sold = self.items[self.sold % 9] = self.sold + 1
 
@@ -52,7 +61,26 @@ class Shop:
         re.match("(a+)+b", "a" * 99)
 
     def allocate(self) -> int:
+        _is_torn.append(True)
         return len([0] * 10**17)
+
+    @quorate.reads
+    def read_much(self) -> int:
+        return self.allocate()
+
+    def compute(self) -> int:
+        return sum(range(10**15))
+
+    @quorate.reads
+    def read_in_c(self) -> int:
+        return self.compute()
+
+    def catch(self) -> None:
+        while True:
+            try:
+                self.loop()
+            except BaseException:
+                pass
 
     def crash(self) -> None:
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
@@ -60,6 +88,7 @@ class Shop:
 
     @quorate.reads
     def read_and_catch(self) -> int:
+        _is_torn.append(True)
         try:
             return ways(60)
         except BaseException:
@@ -68,7 +97,7 @@ class Shop:
     def plan(self) -> None:
         quorate.call_later(0, self.loop)
 """
-MISTAKES = ("loop", "append", "recurse", "search", "match", "allocate", "read_and_catch", "crash")
+MISTAKES = ("loop", "append", "recurse", "search", "match", "allocate", "read_and_catch", "compute", "catch", "crash")
 
 
 @pytest.fixture
@@ -93,7 +122,7 @@ def test_each_mistake_fails_alone_and_stays_dropped(start_cluster, call, tmp_pat
     cluster = start_cluster("--service", "stuck_shop").wait_until_up()
     shop, sold = cluster.directory, 0
     assert call(shop, "plan") == [None]
-    for mistake in MISTAKES:
+    for mistake in (one for one in MISTAKES if native.is_used or one not in ("compute", "catch")):
         results = call(shop, *["sell"] * 10, mistake, *["sell"] * 10)
         assert type(results.pop(10)) is quorate.CallAborted, f"{mistake}\n{cluster.output}"
         assert sorted(results) == list(range(sold + 1, (sold := sold + 20) + 1))
@@ -109,6 +138,51 @@ def test_each_mistake_fails_alone_and_stays_dropped(start_cluster, call, tmp_pat
         cluster = start_cluster(directory=directory).wait_until_up()
         assert call(directory, "sell") == [sold + 1]
         cluster.end()
+
+
+@pytest.mark.timeout(scaled(300))
+@pytest.mark.parametrize(
+    "mistakes",
+    [
+        pytest.param(("read_in_c",), marks=pytest.mark.cluster_settings(call_cpu_ms=400), id="sync"),
+        pytest.param(
+            ("read_much", "loop"),
+            marks=pytest.mark.cluster_settings(call_cpu_ms=400, checkpoint_interval=16, durability="memory"),
+            id="memory",
+        ),
+    ],
+)
+def test_replicas_replace_their_own_processes_and_lose_nothing(start_cluster, call, mistakes):
+    if "read_in_c" in mistakes and not native.is_used:
+        pytest.skip("only the native extension ends C code")
+    cluster = start_cluster("--service", "stuck_shop").wait_until_up()
+    shop, pids = cluster.directory, cluster.pids()
+    for sold, mistake in enumerate(mistakes, 1):
+        assert call(shop, "sell") == [sold]
+        assert list(map(type, call(shop, mistake))) == [quorate.CallAborted], cluster.output
+    assert call(shop, "sell") == [len(mistakes) + 1]
+    assert cluster.pids() == pids
+    assert "votes-lost" not in cluster.output
+
+
+@pytest.mark.cluster_settings(call_cpu_ms=400)
+def test_acknowledged_results_survive_a_drop_even_if_they_came_from_a_module(start_cluster, call):
+    shop = start_cluster("--service", "stuck_shop", "--replicas", "1").wait_until_up().directory
+    assert call(shop, "number") + call(shop, "number") == [1, 2]
+    assert list(map(type, call(shop, "loop"))) == [quorate.CallAborted]
+    assert call(shop, "number") == [3]
+
+
+@pytest.mark.skipif(not native.is_used, reason="only the native extension ends C code")
+@pytest.mark.cluster_settings(call_cpu_ms=3_600_000)
+def test_sigterm_ends_a_replica_that_is_in_c_code(start_cluster, call, helpers):
+    cluster = start_cluster("--service", "stuck_shop", "--replicas", "1").wait_until_up()
+    folder = cluster.directory / "replica-0"
+    incarnation = load_configuration(folder).incarnation
+    helpers.quorate_in_background("objects", "call", "Shop", "shop", "compute", "--dir", str(cluster.directory))
+    eventually(lambda: (one := read_notes(folder, incarnation).suspect) and b"compute" in one.operation, "the call")
+    os.kill(cluster.pids()[0], signal.SIGTERM)
+    assert cluster.event("replica-exited")["exit_code"] == 0
 
 
 @pytest.mark.cluster_settings(call_cpu_ms=3_600_000, checkpoint_interval=16)

@@ -4,15 +4,18 @@ from contextlib import suppress
 
 import pytest
 
-from quorate.core import reads
-from quorate.core.guard import OwnTrouble
+from quorate.core import execution, reads
+from quorate.core.guard import CallInterrupted, OwnTrouble
 from quorate.core.ports import Context
+from quorate.core.replay import Replay, ring_bytes
 from quorate.core.state import Mode
 from quorate.errors import NotReady
 from quorate.lab.sim.stuck_calls import MemoryAttempts
 from quorate.messages.protocol import Outcome, Stuck
+from quorate.messages.reads import Await
 from quorate.messages.skips import Stance
 from support.core.compiled import BOTH_RULES
+from support.core.group import total_of
 from support.core.slow_group import SLOW, SlowGroup
 
 
@@ -138,8 +141,67 @@ def test_stuck_6_a_replica_without_its_records_ends_with_the_state_after_the_dro
 
     group.slow, group.attempts[3] = slow, MemoryAttempts({})
     group.restart(3, (), lost_votes=True)
-    group.advance(5000)
+    group.advance(5000 + group.core(3).settings.recovery_pause_ms * len(slow))  # its restart begins another recovery
     assert (group.totals(), group.core(3).mode) == ([1] * 4, Mode.NORMAL)
+
+
+@BOTH_RULES
+@pytest.mark.parametrize("fail", [exceed_limit, lack_memory])
+def test_guard_8_an_interrupted_service_is_never_called_again(rules, fail):
+    group = SlowGroup(rules=rules)
+    group.fail, interrupted = fail, list(group.services)
+    group.ask()
+    assert (group.totals(), group.restarts) == ([1] * 4, dict.fromkeys(range(4), 1))
+    assert list(map(total_of, interrupted)) == [11] * 4  # neither rolled back nor continued
+    assert group.core(0).view == 0
+
+
+def test_guard_8_the_pause_before_a_retry_grows_across_restarts():
+    group = SlowGroup(slow=(3,), state_format=4)
+    group.fail = lack_memory
+    group.ask()
+    group.advance(8000)
+    assert group.restarts == {3: 4}  # after 0, 1, 3 and 7 seconds
+
+
+def test_disk_7_a_rollback_with_other_results_restarts_the_replica():
+    group = SlowGroup(slow=())
+    core = group.core(0)
+    core.replay = Replay(memoryview(bytearray(ring_bytes(core.settings.window))))
+    group.ask()
+    execution.go_back(core)
+    assert core.guard.restart_cause is None
+
+    group.services[0].execute = lambda operation, context: b"other"
+    execution.go_back(core)
+    group.settle(0)
+    group.advance(500)
+    assert (group.totals(), group.restarts) == ([111] * 4, {0: 1})
+
+
+@BOTH_RULES
+@pytest.mark.parametrize("is_watch", [False, True])
+def test_ro_10_an_interrupted_query_has_only_the_reads_of_its_key_ordered_for_a_while(rules, is_watch):
+    def query(operation, context):
+        queries.append(operation)
+        raise CallInterrupted("it exceeded call_cpu_ms of 100")
+
+    group, queries = SlowGroup(rules=rules), []
+    group.services[0].query, client = query, group.clients[0]
+    if is_watch:
+        for nonce in range(1, 21):
+            watch = group.authenticators[0].open(client.seal_read(Await(client.client_id, nonce, b"get", bytes(32))))
+            group.replicas[0].receive(watch, group.now, group.wall)
+        group.settle(0)
+    else:
+        group.read(0, operations=(b"get",) * 20)
+    assert (len(queries), group.restarts) == (1, {0: 1})
+
+    group.read(0, nonce=31)
+    group.read(0, nonce=32, client=1)
+    group.now += reads.DECLINE_MIN
+    group.read(0, nonce=33)
+    assert [answer.answers == (None,) for answer in group.answers if answer.nonce > 30] == [True, False, False]
 
 
 def test_an_interrupted_read_is_not_reported_as_an_exception_of_the_service():

@@ -15,10 +15,33 @@ const PRESENT_AT: usize = 24;
 const DONE_AT: usize = 64;
 const OPERATION_AT: usize = 152;
 const LAST_WORDS_AT: usize = 408;
+const POSITION_AT: usize = 664;
+const BEFORE_BOOT_AT: usize = 680;
 const BATCH_BYTES: usize = 8 + DIGEST_BYTES;
 
 /// `messages.skips.NOWHERE`.
 pub const NOWHERE: i64 = -2;
+/// `messages.skips.QUERY`.
+const QUERY: i64 = -3;
+
+/// An operation, a tick or a query.
+#[derive(Clone, Copy, PartialEq)]
+pub struct Running {
+    number: i64,
+    position: i64,
+    /// `Attempts.is_replay` (STUCK-2).
+    pub is_replay: bool,
+}
+
+/// The call that the file names. This needs no lock, as the file stands still while a call is stuck.
+pub fn running_call(file: &PyBuffer<u8>) -> Option<Running> {
+    assert!(file.len_bytes() >= BEFORE_BOOT_AT + 8, "the file of the attempts is whole");
+    // SAFETY: the places are aligned, and mapped as long as the buffer lives.
+    let read = |place| unsafe { file.buf_ptr().byte_add(place).cast::<i64>().read_volatile() };
+    let (number, position) = (read(PRESENT_AT), read(POSITION_AT));
+    let is_replay = position != QUERY && number <= read(DONE_AT).max(read(BEFORE_BOOT_AT));
+    (position != NOWHERE).then_some(Running { number, position, is_replay })
+}
 
 /// `Attempts.position`: which operation of the batch is running.
 #[derive(Default)]

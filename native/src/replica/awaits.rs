@@ -4,6 +4,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use super::{Grant, Replica};
+use crate::clocks;
 use crate::python::{call, dict, field, get, number, set, Object};
 use crate::state::sha256;
 use crate::state::tracker::UNTRACKED;
@@ -13,6 +14,8 @@ use crate::wire::{Digest, Writer, READ_REPLY};
 const COMPARED_MAX: usize = 64;
 const PAUSE: i64 = 10_000;
 const SAVED_MAX: i64 = 1_000_000;
+/// `reads.WORK_MAX`.
+const WORK_MAX: i64 = 250_000;
 
 impl Replica {
     /// When answers are compared next; None: there is nothing to compare.
@@ -29,27 +32,28 @@ impl Replica {
         Ok(if is_behind { Some(number!(awaits, due).max(self.state.now)) } else { None })
     }
 
-    /// `awaits.settle`.
-    pub fn settle_awaits(&mut self, py: Python<'_>) -> PyResult<()> {
+    /// `awaits.settle`. Returns whether anything was due.
+    pub fn settle_awaits(&mut self, py: Python<'_>) -> PyResult<bool> {
         let (now, changed_at) = (self.state.now, self.state.changed_at);
         if self.awaits_due(py)?.is_none_or(|due| now < due) {
-            return Ok(());
+            return Ok(false);
         }
         let awaits = self.python.objects.awaits.bind(py).clone();
         set!(awaits, due, number!(awaits, due).max(now - SAVED_MAX) + PAUSE);
-        let mut size = 0;
+        let (mut size, began) = (0, clocks::monotonic());
         for _ in 0..COMPARED_MAX {
             let awaited = call!(awaits, take, changed_at, now);
             if awaited.is_none() {
                 break;
             }
             size += self.compare(&awaits, &field(&awaited, 0)?)?;
-            if size >= self.room_of_read() {
+            let is_late = clocks::monotonic() - began >= WORK_MAX && self.python.objects.meter.is_on(py);
+            if size >= self.room_of_read() || is_late {
                 break;
             }
         }
         self.state.awaits = awaits.len()?;
-        Ok(())
+        Ok(true)
     }
 
     /// `awaits.compare`.

@@ -20,6 +20,11 @@ impl Meter {
         Meter(meter.unbind())
     }
 
+    /// Whether `Meter.clock` is set.
+    pub fn is_on(&self, py: Python<'_>) -> bool {
+        self.0.getattr(py, pyo3::intern!(py, "clock")).is_ok_and(|clock| !clock.is_none(py))
+    }
+
     /// `Meter.charge`.
     pub fn charge(
         &self,

@@ -8,7 +8,7 @@
 
 mod agreement;
 mod allowance;
-mod attempts;
+pub mod attempts;
 mod awaits;
 mod batch;
 mod effects;

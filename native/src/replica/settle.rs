@@ -53,7 +53,9 @@ impl Replica {
         if !self.settle_reads(py)? {
             self.ask(py, |known| &known.settle_reads)?;
         }
-        self.settle_awaits(py)?;
+        if self.settle_awaits(py)? && !get!(self.python.objects.guard.bind(py), restart_cause).is_none() {
+            return self.leave(py); // GUARD-8
+        }
         if !self.has_nothing_to_repeat() {
             self.ask(py, |known| &known.settle_retransmission)?;
         }

@@ -90,6 +90,7 @@ impl Replica {
             && dict!(core, missing).is_empty()
             && get!(self.python.objects.views.bind(py), pending_new_view).is_none()
             && get!(guard, batch).is_none()
+            && get!(guard, restart_cause).is_none()
             && get!(guard, checkpoint).is_none()
             && get!(guard, unfrozen).is_none())
     }

@@ -22,7 +22,6 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.startup import Startup, transient_errors_as_failures
 from quorate.errors import ConfigurationError, UnknownStateFormat
 from quorate.folders.folder import LEFT, HasLeft, ReplicaFolder, load_replica
-from quorate.messages.records import RecoveryRecord
 from quorate.messages.report import Disk, Report
 from quorate.monitor.pulse import Pulse
 from quorate.monitor.service_manager import keep_informed, notify, notify_left
@@ -39,8 +38,7 @@ from quorate.runtime.crashes import (
     watch_for_crashes,
     watch_for_failures,
 )
-from quorate.runtime.hand_over import hand_over
-from quorate.runtime.lifetime import begin_anew, use_common_hash_seed
+from quorate.runtime.lifetime import accept_stop_signals, begin_anew, use_common_hash_seed
 from quorate.runtime.method_output import capture_method_output
 from quorate.runtime.telemetry import LogFormat, configure_logging
 from quorate.wording import printable
@@ -101,6 +99,7 @@ def replica(
 
 async def _idle(metrics: Address | None) -> None:
     startup = Startup()
+    accept_stop_signals()
     async with idle_metrics(metrics):
         notify_left()
         await startup.stopped.wait()
@@ -187,17 +186,9 @@ class _Watched(Fittings):
         return Disk() if self._assembly is None else self._assembly.disk()
 
     def hand_over(self) -> None:
-        """Pass an in-memory replica's votes and state to the next process, unless the votes are lost. If that fails,
-        the next process has to recover."""
-        assembly = self._assembly
-        if assembly is None or assembly.found.keeper is not None:
-            return
-        try:
-            records = assembly.driver.records()
-            if assembly.found.votes_lost is None or RecoveryRecord(True) in records:
-                hand_over(assembly.replica, assembly.service, records, assembly.found.service)
-        except Exception as error:
-            logging.getLogger("quorate").error("votes-not-handed-over", exc_info=error)
+        """Pass an in-memory replica's votes and state to the next process."""
+        if self._assembly is not None:
+            self._assembly.hand_over()
 
 
 def _leave_compiled_parts(replica_id: int, crash: str, error: BaseException | None = None) -> NoReturn:

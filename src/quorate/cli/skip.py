@@ -78,8 +78,8 @@ def skip(directory: Path, number: tuple[int, int] | None, as_json: bool) -> None
     get an error. To skip a single operation, all replicas must run Quorate 0.5 or later.
 
     DIRECTORY is the folder of a whole cluster, or of one replica. Where each replica has a machine of its own, do this
-    at every machine, with the same NUMBER. Replicas interrupt the operation, roll it back, and continue within a
-    minute. Restart one that is in C code which ignores signals. Without NUMBER nothing is changed, and the failing
+    at every machine, with the same NUMBER. Replicas interrupt the operation, restart, and continue within a
+    minute. Kill one that stays in C code which ignores signals. Without NUMBER nothing is changed, and the failing
     operations are listed.
 
     A batch that enough replicas have executed is not skipped: clients may know its results. If only one replica fails

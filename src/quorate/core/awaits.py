@@ -12,9 +12,9 @@ RO-9  A client that knows the answer to an operation sends AWAIT. A replica keep
 
       An answer is compared again only when something that it has read has changed (`quorate.contract.tracking`).
 
-      After a change at most 64 answers are compared in a turn, so ordered requests do not wait for long. While the
-      state changes all the time there is one such turn in 10 milliseconds. After a quiet second a hundred follow each
-      other at once.
+      After a change at most 64 answers are compared in a turn, within the time of RO-8, so ordered requests do not wait
+      for long. While the state changes all the time there is one such turn in 10 milliseconds. After a quiet second a
+      hundred follow each other at once.
 """
 
 from __future__ import annotations
@@ -59,13 +59,13 @@ def settle(core: Core) -> None:
     if core.now < core.awaits.due or not are_behind(core):
         return
     core.awaits.due = max(core.awaits.due, core.now - SAVED_MAX) + PAUSE
-    size = 0
+    size, until = 0, core.meter.now() + reads.WORK_MAX
     for _ in range(COMPARED_MAX):
         awaited = core.awaits.take(core.reads.changed_at, core.now)
         if awaited is None:
             return
         size += compare(core, awaited.message)
-        if size >= reads.room(core):
+        if size >= reads.room(core) or core.meter.now() >= until:
             return
 
 

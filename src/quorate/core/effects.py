@@ -54,6 +54,28 @@ class Move(NamedTuple):
     configuration: ClusterConfiguration
 
 
+class Failure(NamedTuple):
+    """A failed batch or checkpoint, and when to retry it."""
+
+    sequence_number: int
+    digest: bytes
+    """The digest of the batch; empty for a checkpoint."""
+    reason: str
+    retry_at: int
+    pause: int
+
+
+class Restart(NamedTuple):
+    """Replace the process by one that starts from the records, and pass this to `Replica.resume` (GUARD-8). Always a
+    core's last effect."""
+
+    cause: str
+    postponed: Failure | None
+    """The batch that the next process must not try again at once."""
+    declined: dict[bytes, int]
+    """For how many more microseconds each of these keys has its reads ordered, or 0 if that has not begun (RO-10)."""
+
+
 class Trace(NamedTuple):
     """A diagnostic event for operators and tests. The protocol never depends on it."""
 
@@ -61,7 +83,7 @@ class Trace(NamedTuple):
     details: dict[str, object]
 
 
-Effect = Persist | Broadcast | Send | SendReply | CloseLinks | Move | Trace
+Effect = Persist | Broadcast | Send | SendReply | CloseLinks | Move | Restart | Trace
 
 
 def begins_with_proposal(effects: Sequence[Effect]) -> bool:

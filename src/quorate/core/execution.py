@@ -27,6 +27,7 @@ from quorate.core.log import OpenBatch, Phase
 from quorate.core.meter import REQUEST
 from quorate.core.normal_case import answer_executed, may_be_undone
 from quorate.core.ports import Context
+from quorate.core.replay import OtherResults
 from quorate.core.replies import send_reply
 from quorate.core.state import Execution, Mode, Tentative
 from quorate.core.suspicion import slow_primary, watch
@@ -113,6 +114,8 @@ def go_back(core: Core) -> None:
 
     If the service fails to do so, its state counts as damaged and is fetched from other replicas (GUARD-6).
     """
+    if core.guard.restart_cause is not None:
+        return
     first, tables = checkpoints.newest(core)
     core.awaits.invalidate()
     try:
@@ -122,19 +125,24 @@ def go_back(core: Core) -> None:
     except InvariantViolation:
         raise
     except Exception as error:  # noqa: BLE001 - whatever a service raises
+        # If even this process's replay has differed, so would the next one's.
+        if guard.needs_restart(error) or (isinstance(error, OtherResults) and not core.replay.differs_at):
+            core.guard.restart_cause = f"a rollback failed: {error}"
+            return
         core.refuse("SERVICE", f"raised {type(error).__name__}", "revert")
         core.note("state-damaged", sequence_number=first, reason=f"revert raised {type(error).__name__}: {error}")
         core.diverged_at = max(first - 1, 0)  # below the checkpoint, which is intact and still served to peers
 
 
 def repeat_since(core: Core, first: int) -> None:
-    """Re-execute the committed batches after checkpoint *first*, up to `last_executed`."""
+    """Re-execute the committed batches after checkpoint *first*, up to `last_executed`. Raises OtherResults."""
     for sequence_number in range(first + 1, core.last_executed + 1):
         digest = core.log.decided_digest(sequence_number)
         batch = None if digest is None else core.log.batch(digest)
         require(batch is not None, "what was executed since the newest checkpoint is held")
         assert batch is not None
-        run_batch(core, sequence_number, batch)
+        executions = run_batch(core, sequence_number, batch)
+        core.replay.compare(sequence_number, core.tables.seed, executions)
         batch.decoded = None
 
 
@@ -144,7 +152,9 @@ def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
     None means that the batch is blocked (GUARD-4), that the service failed for a reason local to this replica
     (GUARD-2), or that the results differ from those before a restart (DISK-7).
     """
-    if core.diverged_at is not None or not guard.may_execute(core, sequence_number, batch.digest):
+    if core.diverged_at is not None or core.guard.restart_cause is not None:
+        return None
+    if not guard.may_execute(core, sequence_number, batch.digest):
         return None
     skip = core.guard.attempts.is_skipped(sequence_number, batch.digest)
     core.guard.attempts.begin(sequence_number, batch.digest)
@@ -155,7 +165,8 @@ def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
         give_up(core, sequence_number, batch, error)
         return None
     core.guard.attempts.end(True)
-    core.guard.batch = None
+    if core.guard.batch is not None and core.guard.batch.sequence_number <= sequence_number:
+        core.guard.batch = None
     difference = core.replay.note(sequence_number, core.tables.seed, executions)
     if difference is not None:
         stop_at(core, sequence_number, batch, difference)
@@ -183,17 +194,19 @@ def stop_at(core: Core, sequence_number: int, batch: OpenBatch, reason: str) -> 
 
 
 def give_up(core: Core, sequence_number: int, batch: OpenBatch, error: Exception) -> None:
-    """GUARD-2: roll back a batch that the service could not execute, and retry it later or after a vote (STUCK-1)."""
+    """GUARD-2: abandon a batch that the service could not execute, and retry it later or after a vote (STUCK-1). It is
+    undone by a rollback, or by a restart (GUARD-8)."""
     running, interruption = core.guard.attempts.position, core.guard.interruption
     position, cause, is_stuck = running[0], "it ran out of memory", isinstance(error.__cause__, MemoryError)
     if interruption is not None and interruption.sequence_number == sequence_number:
         _, position, cause, is_stuck = interruption
+    if interruption is not None or guard.needs_restart(error):
+        core.guard.restart_cause = cause
     running[0] = position
     core.guard.attempts.end(False)
     running[0], core.guard.interruption = NOWHERE, None
     if is_stuck and stuck.report(core, StuckRecord(sequence_number, batch.digest, position, cause)):
-        core.guard.batch = None
-        guard.may_execute(core, sequence_number, batch.digest)  # blocks the batch, and logs why
+        core.guard.batch = None  # the record blocks it from now on
     else:
         guard.postpone_batch(core, sequence_number, batch.digest, error, position)
     go_back(core)

@@ -21,6 +21,8 @@ GUARD-6  If the service's `revert` fails, its state is lost. What differs from t
          fetched.
 GUARD-7  If the service's `fetch` fails, this replica has nothing to give to others and nothing to compare. If
          `install` fails, the state is fetched again, after the pauses of GUARD-2.
+GUARD-8  An interrupt or a MemoryError may come at any instruction, and leave a cache or a library half changed. So the
+         service runs no more in that process. The turn's records are written, and a new process starts from them.
 """
 
 from __future__ import annotations
@@ -31,6 +33,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 
 from quorate.contract.error_origin import raising_module
+from quorate.core.effects import Failure as Failure
 from quorate.core.ports import Context
 from quorate.errors import InvariantViolation, NotReady
 from quorate.messages.skips import NOWHERE, TICK, Skip, Stance, StuckRecord, covers, label
@@ -55,6 +58,10 @@ errors, such as a missing file, are expected to be the same at all replicas."""
 
 class OwnTrouble(Exception):
     """A service failure that may be local to this replica (GUARD-2)."""
+
+
+class CallInterrupted(OwnTrouble):
+    """The runtime has interrupted the service (GUARD-8)."""
 
 
 class Attempts(Protocol):
@@ -146,17 +153,6 @@ class Skipping(NoAttempts):
         return self._skips.get(sequence_number, False)
 
 
-class Failure(NamedTuple):
-    """A failed batch or checkpoint, and when to retry it."""
-
-    sequence_number: int
-    digest: bytes
-    """The digest of the batch; empty for a checkpoint."""
-    reason: str
-    retry_at: int
-    pause: int
-
-
 class Interruption(NamedTuple):
     """An operation that the runtime has interrupted. Its batch is undone even if the service catches the exception."""
 
@@ -192,6 +188,10 @@ class Guard:
         self.dropped_at = 0
         """The last batch that was executed without one of its operations (STUCK-6)."""
         self.interruption: Interruption | None = None
+        self.restart_cause: str | None = None
+        """Why the service must run no more in this process (GUARD-8), or None."""
+        self.restart_time = 0
+        """How long it took to replace the previous process, in microseconds."""
         self.poll: Poll | None = None
         self.batch: Failure | None = None
         """The failure that blocks the next batch."""
@@ -253,6 +253,11 @@ def raise_own_trouble(error: Exception) -> None:
     is_full = isinstance(error, OSError) and error.errno in FULL and _is_of_system(error)
     if is_full or isinstance(error, MemoryError | NotReady):
         raise OwnTrouble(f"{type(error).__name__}: {error}".removesuffix(": ")) from error
+
+
+def needs_restart(error: BaseException) -> bool:
+    """GUARD-8: whether a failure of the service may have come at any instruction."""
+    return isinstance(error, CallInterrupted | MemoryError) or isinstance(error.__cause__, MemoryError)
 
 
 def _is_of_system(error: OSError) -> bool:

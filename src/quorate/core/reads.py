@@ -10,6 +10,8 @@ RO-3  An answer names two sequence numbers: the one since which the result has b
 RO-6  A COMMIT does not wait for another message to travel with (COM-3) while a READ waits for it.
 RO-8  In one turn a replica spends a bounded time on READs, of each client in turn, so that ordered requests do not
       wait for long. The operations of a READ and the bytes of its results are bounded too.
+RO-10 A query that costs the replica a restart (GUARD-8) is charged to its key: for ten times that cost, the key's READs
+      and watches are declined. So they are ordered, and the replicas can drop them together.
 
 What a client believes (RO-4, RO-5) and what it has ordered (RO-7) is in `client.reads` and `client.votes`.
 """
@@ -21,16 +23,21 @@ from typing import Final
 from quorate.core import admission
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.execution import only_reads
-from quorate.core.guard import OwnTrouble
+from quorate.core.guard import OwnTrouble, needs_restart
 from quorate.core.meter import READ
 from quorate.core.ports import Context, Opened
 from quorate.core.waiting import WaitingRead
 from quorate.messages.reads import READ_BYTES_MAX, READ_OPERATIONS_MAX, Answer, Read, ReadReply
+from quorate.messages.skips import NOWHERE, QUERY
 
 OFF: Final = "the read-only path is off"
 WRITES: Final = "an operation in it may change something"
 WORK_MAX: Final = 250 * MILLISECOND
 """Maximum execution time, in microseconds, for one READ and for all READs of one event loop turn."""
+DECLINE_FACTOR: Final = 10
+DECLINE_MIN: Final = 60_000 * MILLISECOND
+DECLINED_MAX: Final = 256
+"""Number of keys to which RO-10 applies at once."""
 
 
 def on_read(core: Core, opened: Opened) -> None:
@@ -131,21 +138,48 @@ def look(core: Core, operation: bytes, context: Context) -> Answer | None:
     Return None if the operation must be ordered instead. That includes a query that raises, so that the client gets the
     usual error result.
     """
+    if core.guard.restart_cause is not None or core.now < core.reads.declined_until.get(context.client, 0):
+        return None
+    running = core.guard.attempts.position
     try:
         if not only_reads(core, operation):
             core.refuse("READ", WRITES, context.client.hex()[:8])
             return None
+        running[0] = QUERY
         result: object = core.service.query(operation, context)
-    except OwnTrouble:
-        core.refuse("SERVICE", "could not finish a read, so it is ordered; the log has the cause", "query")
-        return None
     except Exception as error:  # noqa: BLE001 - whatever a service raises
-        core.refuse("SERVICE", f"raised {type(error).__name__}", "query")
+        note_failure(core, error, context.client)
         return None
+    finally:
+        running[0] = NOWHERE
     if result is None or isinstance(result, bytes):
         return None if result is None else Answer(result, core.reads.changed_at)
     core.refuse("SERVICE", f"returned a {type(result).__name__}, not bytes", "query")
     return None
+
+
+def note_failure(core: Core, error: Exception, client: bytes) -> None:
+    """Record that a query has raised, and ask for a restart if it was interrupted (GUARD-8)."""
+    if needs_restart(error):
+        why = str(error) or type(error).__name__
+        core.guard.restart_cause = f"a read of client {client.hex()[:8]} did not finish: {why}"
+        core.reads.declined_until.pop(client, None)
+        core.reads.declined_until[client] = core.now
+    if isinstance(error, OwnTrouble):
+        core.refuse("SERVICE", "could not finish a read, so it is ordered; the log has the cause", "query")
+    else:
+        core.refuse("SERVICE", f"raised {type(error).__name__}", "query")
+
+
+def declined_for(core: Core) -> dict[bytes, int]:
+    """RO-10: the time that is left for each key, for the next process. It is 0 for the key that has just failed."""
+    left = [(client, until - core.now) for client, until in core.reads.declined_until.items() if until >= core.now]
+    return dict(left[-DECLINED_MAX:])
+
+
+def decline_time(core: Core) -> int:
+    """RO-10: for how long a key's reads are declined, in microseconds."""
+    return max(DECLINE_FACTOR * (core.settings.call_cpu_ms * MILLISECOND + core.guard.restart_time), DECLINE_MIN)
 
 
 def decline(core: Core, read: Read) -> None:

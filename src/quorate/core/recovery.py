@@ -32,6 +32,8 @@ def settle(core: Core) -> None:
     execution.execute_ready(core)
     if checkpoints.hash_some(core):
         execution.execute_ready(core)
+    if core.guard.restart_cause is not None:
+        return
     state_transfer.settle(core)
     ask_or_finish(core)
     retransmission.settle(core)

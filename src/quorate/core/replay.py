@@ -43,6 +43,10 @@ NOTHING_STORED: Final = 1
 _encode = msgspec.msgpack.Encoder().encode
 
 
+class OtherResults(Exception):
+    """A batch that this process has executed before has other results when it is repeated."""
+
+
 def ring_bytes(window: int) -> int:
     """Return the size of the ring buffer of result checksums. It holds two windows, as the stable checkpoint on disk
     may be an older one."""
@@ -63,6 +67,10 @@ def repair_ring(ring: memoryview, earlier: bytes) -> None:
         place = slice(start, start + _SEALED.size)
         if ring[place] != earlier[place] and not decode_ring(ring[place]):
             ring[place] = earlier[place]
+
+
+def _encoded(executions: Iterable[Execution]) -> list[bytes]:
+    return [_encode((execution.verdict.outcome, execution.verdict.results)) for execution in executions]
 
 
 def _checksum(results: Iterable[bytes], checksum: int) -> int:
@@ -92,8 +100,8 @@ class Replay:
         self.ring: Final = ring
         self._explain: Final = explain
         self._earlier = decode_ring(ring or b"")
-        """Result checksums from earlier processes that no replay has confirmed yet. Checksums from this process are not
-        compared, as it executes a batch twice only with the same code, or after replacing a damaged state."""
+        """Result checksums from earlier processes that no replay has confirmed yet. `note` ignores this process's own,
+        as it gets a batch twice only after a damaged state was replaced."""
         self.until: Final = max(self._earlier, default=0)
         """The highest sequence number with a checksum from an earlier process."""
         self.differs_at = 0
@@ -119,12 +127,19 @@ class Replay:
         number, seed, checksum = _NOTE.unpack(note)
         return (seed, checksum) if number == sequence_number and crc32(note) == seal else None
 
+    def compare(self, sequence_number: int, seed: bytes, executions: Iterable[Execution]) -> None:
+        """DISK-7: raise OtherResults if a batch that a rollback has repeated contradicts its checksum."""
+        noted = self.noted(sequence_number)
+        checksum = _checksum(_encoded(executions), 0 if self.stored is None else self.stored[0])
+        if noted is not None and seed.startswith(noted[0]) and noted[1] != checksum:
+            raise OtherResults(f"batch {sequence_number} has other results when it is repeated")
+
     def note(self, sequence_number: int, seed: bytes, executions: Iterable[Execution]) -> str | None:
         """DISK-7: record a batch's checksum. Returns an explanation instead if it contradicts an earlier run."""
         if self.ring is None:
             return None
         self._raise_if_failed()
-        results = [_encode((execution.verdict.outcome, execution.verdict.results)) for execution in executions]
+        results = _encoded(executions)
         checksum = _checksum(results, 0 if self.stored is None else self.stored[0])
         earlier = self._earlier.get(sequence_number)
         if earlier is not None and seed.startswith(earlier[0]):

@@ -32,7 +32,7 @@ from quorate.core import (
     view_change,
 )
 from quorate.core.context import Core
-from quorate.core.effects import Effect
+from quorate.core.effects import Effect, Restart
 from quorate.core.ports import Authenticator, Entropy, Opened, Service
 from quorate.core.report import ReplicaReport, report_of
 from quorate.core.reserve import Space
@@ -122,6 +122,7 @@ class Replica:
         else:
             execution.undo_tentative(predecessor.core)
             restart.succeed(self._core, predecessor.core)
+            self._core.guard.restart_cause = predecessor.core.guard.restart_cause
 
     @property
     def core(self) -> Core:
@@ -143,7 +144,7 @@ class Replica:
         core = self._core
         core.now, core.wall = now, wall
         handler = DISPATCH[core.mode].get(type(opened.message))
-        if handler is None:
+        if handler is None or core.guard.restart_cause is not None:
             return
         reason = admission.accept_frame(opened)
         if reason is None:
@@ -162,19 +163,24 @@ class Replica:
         """Run all enabled rules, and return the effects to perform, in order. Also call this at `next_deadline`."""
         core = self._core
         core.now, core.wall = now, wall
-        if core.mode is Mode.LEARNING:
-            newcomers.learn(core)
-        if core.mode is Mode.JOINING:
-            session_keys.settle(core)
-            newcomers.join(core)
-        if core.mode is Mode.JOINING:
-            retransmission.settle(core)
-        elif core.mode is Mode.RECOVERING:
-            recovery.settle(core)
-        elif core.mode in (Mode.NORMAL, Mode.VIEW_CHANGE):
-            take_part(core)
+        if core.guard.restart_cause is None:
+            take_turn(core)
+        if core.guard.restart_cause is not None and core.mode is not Mode.ENDED:
+            normal_case.release_commits(core)
+            core.outbox += hand_over.stop_cleanly(core)
+            core.outbox.append(Restart(core.guard.restart_cause, core.guard.batch, reads.declined_for(core)))
+            core.mode = Mode.ENDED
         effects, core.outbox = core.outbox, []
         return effects
+
+    def resume(self, ended: Restart, now: int, took: int) -> None:
+        """Continue the waits of the previous process, which was replaced in *took* microseconds (GUARD-8)."""
+        core = self.core
+        core.now, core.guard.restart_time = now, took
+        if ended.postponed is not None:
+            core.guard.batch = ended.postponed._replace(retry_at=now + ended.postponed.pause)
+        for client, left in ended.declined.items():
+            core.reads.declined_until[client] = now + (left or reads.decline_time(core))
 
     def greet(self, replica: int) -> None:
         """Handle a new link to a peer: announce the session keys that it needs to authenticate our messages (KEY-4),
@@ -289,6 +295,21 @@ class Replica:
         return report_of(self._core)
 
 
+def take_turn(core: Core) -> None:
+    """Run the rules of the replica's mode for one event loop turn."""
+    if core.mode is Mode.LEARNING:
+        newcomers.learn(core)
+    if core.mode is Mode.JOINING:
+        session_keys.settle(core)
+        newcomers.join(core)
+    if core.mode is Mode.JOINING:
+        retransmission.settle(core)
+    elif core.mode is Mode.RECOVERING:
+        recovery.settle(core)
+    elif core.mode in (Mode.NORMAL, Mode.VIEW_CHANGE):
+        take_part(core)
+
+
 def take_part(core: Core) -> None:
     """Run the rules of a voting replica for one event loop turn."""
     session_keys.settle(core)
@@ -296,6 +317,8 @@ def take_part(core: Core) -> None:
     conclude(core)
     while stuck.settle(core):
         conclude(core)
+    if core.guard.restart_cause is not None:
+        return
     timers.restate(core)
     reason = timers.expired(core)
     if reason is None and epochs.who_is_kept_out(core) is not None:
@@ -309,6 +332,8 @@ def take_part(core: Core) -> None:
         conclude(core)
     if hand_over.after_crash(core):
         conclude(core)
+    if core.guard.restart_cause is not None:
+        return
     large_requests.settle(core)
     scrub.settle(core)
     state_transfer.settle(core)
@@ -317,7 +342,8 @@ def take_part(core: Core) -> None:
     retransmission.settle(core)
     timers.restate(core)
     slow_primary.end_turn(core)
-    reconfiguration.settle(core)
+    if core.guard.restart_cause is None:
+        reconfiguration.settle(core)
 
 
 def conclude(core: Core) -> None:
@@ -333,6 +359,8 @@ def conclude(core: Core) -> None:
                 normal_case.advance(core, slot)
         executed = core.last_executed
         execution.execute_ready(core)
+        if core.guard.restart_cause is not None:
+            return
         if core.waiting.has_ready:
             normal_case.propose(core)
         if not core.touched and core.last_executed == executed:
@@ -368,5 +396,5 @@ def order_tick(core: Core) -> bool:
 
 def may_order_tick(core: Core) -> bool:
     """Whether an empty batch may be proposed: this is the primary, and all its proposals are executed."""
-    is_idle = core.next_sequence_number == core.last_executed + 1
+    is_idle = core.next_sequence_number == core.last_executed + 1 and core.guard.restart_cause is None
     return is_idle and core.is_primary and normal_case.has_room(core)

@@ -11,6 +11,7 @@ STUCK-6  A drop is followed by a checkpoint, which replicas without a vote fetch
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from quorate import features
@@ -37,6 +38,11 @@ def is_limited(core: Core, sequence_number: int, digest: bytes, position: int) -
     if is_member and (core.guard.attempts.is_replay(sequence_number) or sequence_number <= core.replay.until):
         return False
     return all(record.position < position for record in _records_of(core, sequence_number, digest))
+
+
+def batch_limit_factor(records: Iterable[StuckRecord], sequence_number: int, digest: bytes) -> int:
+    """Return the longest limit of any operation of a batch as a multiple of `call_cpu_ms`, or 0 if one has none."""
+    return int(not any(one[:2] == (sequence_number, digest) and not one.is_dropped for one in records))
 
 
 def report(core: Core, record: StuckRecord) -> bool:
@@ -83,8 +89,9 @@ def settle(core: Core) -> bool:
         guard.poll = None
         return False
     if guard.poll is None or guard.poll.operation != record.operation:
-        patience = SLOWEST_PEER * core.settings.call_cpu_ms + core.settings.view_change_timeout_max_ms
-        guard.poll = Poll(record.operation, core.now + patience * MILLISECOND)
+        cost = core.settings.call_cpu_ms * MILLISECOND + guard.restart_time
+        patience = SLOWEST_PEER * cost + core.settings.view_change_timeout_max_ms * MILLISECOND
+        guard.poll = Poll(record.operation, core.now + patience)
     poll = guard.poll
     _charge(core, record)
     if record.stance is Stance.STUCK and (vote := choose_vote(core, poll)) is not None:

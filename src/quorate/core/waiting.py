@@ -312,6 +312,8 @@ class WaitingReads:
         have been told of it, so no older state is read (RO-2)."""
         self.changed_at = 0
         """The last sequence number that may have changed the service's state."""
+        self.declined_until: Final[dict[bytes, int]] = {}
+        """Until when each of these keys has its reads ordered (RO-10)."""
 
     def __len__(self) -> int:
         return self._count

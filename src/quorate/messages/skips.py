@@ -12,6 +12,8 @@ TICK: Final = -1
 """The position of the service's tick, which runs before the operations."""
 NOWHERE: Final = -2
 """The position while neither an operation nor the tick is running."""
+QUERY: Final = -3
+"""The position while a query is running, outside of any batch."""
 
 Skip = bool | tuple[int, ...]
 """False for nothing, True for the whole batch, or the sorted positions of single operations."""

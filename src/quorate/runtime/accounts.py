@@ -10,6 +10,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from heapq import nlargest
 from math import exp, inf
+from operator import itemgetter
 from typing import Final, Generic, TypeVar
 
 from quorate.core.meter import StuckCall
@@ -39,6 +40,8 @@ STUCK_COST_MIN: Final = 5_000_000
 """Minimum cost of a stuck call. Besides `call_cpu_ms` it takes a rollback, a vote and a checkpoint."""
 PROBATION: Final = 10
 """Length of a key's probation, as a multiple of the call's cost. Another stuck call in that time is a repeat."""
+PROBATIONS_MAX: Final = 256
+"""Number of probations that outlive the process."""
 IDLE: Final = 2_000_000
 """Microseconds for which suspended connections stay unserved after another client's last message."""
 
@@ -57,7 +60,8 @@ class Account:
 class _Probation(Generic[Connection]):
     """A key with a recent stuck call. A repeat costs far more than `DEBT_MAX`, so it is paid by a suspension."""
 
-    first_call: StuckCall
+    first_call: StuckCall | None
+    """None if it came in an earlier process."""
     first_connection: Connection | None = None
     has_reconnected: bool = False
     until: int = 0
@@ -143,6 +147,16 @@ class Accounts(Generic[Connection]):
         if connection is not None:
             probation.suspended.add(connection)
         self.throttled.add(call.client)
+
+    def probations(self) -> dict[bytes, int]:
+        """Return when each key's probation ends, for the process that replaces this one."""
+        return dict(
+            nlargest(PROBATIONS_MAX, ((key, one.until) for key, one in self._probations.items()), itemgetter(1))
+        )
+
+    def resume_probations(self, ends: dict[bytes, int]) -> None:
+        """Continue the `probations` of the previous process."""
+        self._probations |= {key: _Probation(None, until=until) for key, until in ends.items()}
 
     def open(self, key: bytes, connection: Connection, now: int) -> None:
         """Extend a key's suspension to a new connection, if its stuck calls came on more than one."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import logging
+import os
 import secrets
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -14,12 +16,15 @@ from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
 from quorate.compiled_replica import CompiledReplica, replica_for
 from quorate.contract.call_log import CallLog
+from quorate.core import reads
+from quorate.core.effects import Restart
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, ring_bytes
 from quorate.core.replica import Replica
 from quorate.folders.folder import ReplicaFolder
 from quorate.messages.members import Member, Membership, decode_members
 from quorate.messages.reads import ADVICE_NONCE, ReadReply
+from quorate.messages.records import RecoveryRecord
 from quorate.messages.report import Disk, Heard
 from quorate.net.alarm import microseconds_now
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
@@ -35,6 +40,7 @@ from quorate.runtime.disk.results_file import ResultsFile
 from quorate.runtime.disk.space_watch import SpaceWatch
 from quorate.runtime.divergence.recorder import Recorder, attach_call_log
 from quorate.runtime.driver import Outlet
+from quorate.runtime.hand_over import RestartNotes, hand_over, pass_on, read_passed, take_notes
 from quorate.runtime.health.disk_probe import DiskProbe
 from quorate.runtime.health.inspection import Inspector, Parts
 from quorate.runtime.health.lookout import HealthChecker, Sources
@@ -107,7 +113,8 @@ class Assembly:
         """Build the components. Pass the previous configuration's assembly as *ended* to reuse its service and open
         storage."""
         fittings = fittings or Fittings()
-        clock, configuration = fittings.clock, folder.configuration
+        clock, configuration, notes = fittings.clock, folder.configuration, take_notes()
+        began = microseconds_now()
         self.folder: Final = folder
         found = find(folder) if ended is None else go_on_with(ended.found, folder, ended.has_lost_votes)
         self.found: Found = found
@@ -121,8 +128,8 @@ class Assembly:
         calls = attach_call_log(found.service, configuration.service, configuration.settings.window)
         self.service: Final = WatchedService(found.service, self.telemetry, attempts.words, calls)
         self.replica: Replica = self._replica(attempts, fittings.tracing, ended)
-        self.results: Final = self._note_results(calls)
-        attempts.resume(self.replica.core)
+        self.results: Final = self._note_results(calls, notes)
+        attempts.resume(self.replica.core, was_overdue=notes is not None and notes.ended_at is None)
         self.recorder: Final = Recorder(folder, self.replica, found.service)
         self.switchboard: Final = switchboard_if_compiled()
         roster = self.roster = Roster(None if self.switchboard is None else self.switchboard.route)
@@ -144,6 +151,40 @@ class Assembly:
         self.inspector: Final = Inspector(parts, self._heard, self._monitors, self.throttle, self.recorder, self.proofs)
         self.node: Final = self._node(fittings, refusals)
         self.handler: Final = fittings.handler_of(self)
+        self._resume(notes, began, clock)
+
+    def _resume(self, notes: RestartNotes | None, began: int, clock: Clock) -> None:
+        """Continue the waits of the previous process, and charge a query that it has died in (RO-10)."""
+        notes = notes or RestartNotes(Restart("", None, {}), began, {})
+        if notes.ended_at is None:
+            self.telemetry.say(logging.WARNING, "restarting", {"why": notes.restart.cause})
+        if self.attempts.fatal_reader is not None:
+            notes.restart.declined[self.attempts.fatal_reader] = 0
+        self.replica.resume(notes.restart, clock.now(), microseconds_now() - (notes.ended_at or began))
+        self.throttle.accounts.resume_probations(notes.probations)
+
+    def environment_of_watchdog(self) -> dict[str, str] | None:
+        """Return the environment with which the native watchdog replaces the process, or None if the state would be
+        lost."""
+        restart = Restart("a call ignored its interrupt", None, reads.declined_for(self.replica.core))
+        notes = RestartNotes(restart, None, self.throttle.accounts.probations())
+        return None if self.found.keeper is None else os.environ | notes.variable()
+
+    def hand_over(self, restart: Restart | None = None) -> None:
+        """Prepare for `exec`. A replica without a disk passes on its votes and its state, unless the votes are lost. If
+        that fails, the next process has to recover."""
+        is_in_memory = self.found.keeper is None
+        try:
+            if restart is not None:
+                ring = self.replica.core.replay.ring
+                checksums = pass_on(ring) if is_in_memory and ring is not None else None
+                notes = RestartNotes(restart, microseconds_now(), self.throttle.accounts.probations(), checksums)
+                os.environ |= notes.variable()
+            records = [*self.found.records, *self.driver.records()] if is_in_memory else []
+            if is_in_memory and (self.found.votes_lost is None or RecoveryRecord(True) in records):
+                hand_over(self.replica, self.service, records, self.found.service)
+        except Exception as error:
+            logging.getLogger("quorate").error("votes-not-handed-over", exc_info=error)
 
     @property
     def has_lost_votes(self) -> bool:
@@ -200,11 +241,14 @@ class Assembly:
             sources, quorums_of(configuration.replica_count), clock, self.telemetry, configuration.service
         )
 
-    def _note_results(self, calls: CallLog | None) -> ResultsFile | None:
+    def _note_results(self, calls: CallLog | None, notes: RestartNotes | None) -> ResultsFile | None:
         """Keep a checksum of each batch, to compare with a replay (DISK-7) and with other replicas."""
         window = self.folder.configuration.settings.window
         stored = self.service.hooks.stored_checksums
-        results, replay = None, Replay(memoryview(bytearray(ring_bytes(window))), stored=stored)
+        ring = bytearray(
+            ring_bytes(window) if notes is None or notes.checksums is None else read_passed(notes.checksums)
+        )
+        results, replay = None, Replay(memoryview(ring), stored=stored)
         if self.found.conditions is not None:
             results = ResultsFile(storage_of(self.folder), window, self.found.conditions.periods, stored)
             replay = results.replay

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import signal
 from collections.abc import Coroutine, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -13,6 +12,7 @@ from typing import Any, Final
 
 from quorate.config import ClusterConfiguration, Settings
 from quorate.contract.hooks import unwrapped
+from quorate.core.effects import Restart
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay
 from quorate.core.sessions import connections_max
@@ -35,7 +35,14 @@ from quorate.runtime.health.disk_probe import HANGS_SECONDS
 from quorate.runtime.health.first_start import warn_if_late
 from quorate.runtime.interrupts import Interrupts
 from quorate.runtime.leaving import leave
-from quorate.runtime.lifetime import has_started, hold_folder, mark_started
+from quorate.runtime.lifetime import (
+    STOP_SIGNALS,
+    accept_stop_signals,
+    defer_stop_signals,
+    has_started,
+    hold_folder,
+    mark_started,
+)
 from quorate.runtime.listening import address_to_bind
 from quorate.runtime.logged_service import SlowCalls
 from quorate.runtime.memory import drop_state, settle_memory
@@ -72,7 +79,8 @@ _STOP_SECONDS: Final = 2.0
 
 
 async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -> bool:
-    """Run a replica until SIGTERM or SIGINT. Return True if it stopped in order to recover, and must be restarted.
+    """Run a replica until SIGTERM or SIGINT. Return True if the process must be replaced, in order to recover or
+    because a call was interrupted.
 
     Raises HasLeft once it has been removed from the cluster. Any error that stops the replica propagates.
     """
@@ -87,7 +95,10 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
         if folder.settings.frozen_at is not None:
             fittings = FrozenFittings(folder.settings.frozen_at)
         if not folder.has_left:
-            folder = await _run_configurations(folder, fittings or Fittings(), credentials, end)
+            folder, must_restart = await _run_configurations(folder, fittings or Fittings(), credentials, end)
+            if must_restart and not end.done():
+                defer_stop_signals()
+                return not Interrupts.is_stopping
         if not end.done() and await _finishes_before(end, leave(folder, credentials)):
             raise HasLeft(f"{folder.path} has left the cluster, and has destroyed its key: it can be removed")
         is_to_recover = end.result()
@@ -98,9 +109,9 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
 
 async def _run_configurations(
     folder: ReplicaFolder, fittings: Fittings, credentials: Credentials | None, end: asyncio.Future[bool]
-) -> ReplicaFolder:
+) -> tuple[ReplicaFolder, bool]:
     """MEMBER-8: run the replica through successive configurations, until *end* is done or the replica is removed.
-    Return its updated folder."""
+    Return its updated folder, and whether it has stopped for a restart instead (GUARD-8)."""
     assembly, is_first = Assembly(folder, fittings), True
     host = folder.listens_at[0]
     try:
@@ -111,19 +122,28 @@ async def _run_configurations(
             if host != previous_host or await _finishes_before(end, wait_for_address(host)):
                 async with fittings.around(assembly):
                     successor = await _work(assembly, end, fittings, is_first)
-            if successor is None:
-                if assembly.found.keeper is not None:
-                    await assembly.recorder.save(assembly.telemetry)
-                assembly.telemetry.say(logging.INFO, "stopped")
-                return folder
+            if not isinstance(successor, ClusterConfiguration):
+                await _stop(assembly, None if end.done() or Interrupts.is_stopping else successor)
+                return folder, successor is not None
             folder, is_first = await keep_trying(partial(enter, folder, successor), assembly.telemetry, end), False
             fields = {"configuration": successor.number, "replicas": successor.replica_count}
             assembly.telemetry.say(logging.INFO, "configuration-entered", fields)
             if folder.has_left:
-                return folder
+                return folder, False
             assembly = await _successor_of(assembly, folder, fittings, end)
     finally:
         await _close_storage(assembly)
+
+
+async def _stop(assembly: Assembly, restart: Restart | None) -> None:
+    """Leave behind what the next process needs, or a repair."""
+    if restart is not None:
+        assembly.telemetry.say(logging.WARNING, "restarting", {"why": restart.cause})
+        assembly.hand_over(restart)
+        return
+    if assembly.found.keeper is not None and assembly.replica.core.guard.restart_cause is None:
+        await assembly.recorder.save(assembly.telemetry)
+    assembly.telemetry.say(logging.INFO, "stopped")
 
 
 async def _successor_of(
@@ -176,10 +196,10 @@ async def _finishes_before(end: asyncio.Future[bool], work: Coroutine[Any, Any, 
 
 async def _work(
     assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings, is_first: bool
-) -> ClusterConfiguration | None:
-    """Open the links and run until *end*. If the configuration ends first, return the next one."""
-    moved: asyncio.Future[ClusterConfiguration] = asyncio.get_running_loop().create_future()
-    assembly.driver.when_moved = moved.set_result
+) -> ClusterConfiguration | Restart | None:
+    """Open the links and run until *end*. If the core ends first, return the next configuration or its `Restart`."""
+    moved: asyncio.Future[ClusterConfiguration | Restart] = asyncio.get_running_loop().create_future()
+    assembly.driver.when_moved = assembly.driver.when_restarting = moved.set_result
     identity, listener, dialers = await _connect(assembly)
     interrupts = Interrupts(assembly.replica.core, assembly.service, assembly.attempts)
     slow_calls = SlowCalls(assembly.service, assembly.telemetry, partial(write_slow_call, assembly.folder.path))
@@ -188,7 +208,7 @@ async def _work(
         _note_start(assembly, end)
         assembly.node.start()
         Stopping(assembly.replica, assembly.node, assembly.roster, end).take_signals()
-        interrupts.start()
+        interrupts.start(assembly.environment_of_watchdog())
         slow_calls.start(interrupts.interval, interrupts.look)
         files = _watch_storage(assembly)
         tasks.append(watching := asyncio.create_task(files.run()))
@@ -329,9 +349,10 @@ def _until_signal() -> Iterator[asyncio.Future[bool]]:
             end.set_exception(error or QuorateError(str(context.get("message"))))
 
     with ExitStack() as stack:
-        for number in (signal.SIGINT, signal.SIGTERM):
+        for number in STOP_SIGNALS:
             loop.add_signal_handler(number, stop)
             stack.callback(loop.remove_signal_handler, number)
+        accept_stop_signals()
         loop.set_exception_handler(fail)
         stack.callback(loop.set_exception_handler, None)
         yield end

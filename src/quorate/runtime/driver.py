@@ -13,6 +13,7 @@ from quorate.core.effects import (
     Effect,
     Move,
     Persist,
+    Restart,
     Send,
     SendReply,
     Trace,
@@ -54,6 +55,8 @@ class Outlet:
         """Called when the disk backlog or failure status changes, so that a postponed event loop turn can run."""
         self.when_moved: Callable[[ClusterConfiguration], None] = lambda configuration: None
         """Called when the configuration has ended, and all its records are written."""
+        self.when_restarting: Callable[[Restart], None] = lambda restart: None
+        """Called when the core needs a new process, and all its records are written."""
 
     def perform(self, effects: Sequence[Effect]) -> None:
         """Perform the effects of one event loop turn."""
@@ -118,6 +121,8 @@ class Outlet:
                     link.close(REVOKED)
             case Move(configuration):
                 self.when_moved(configuration)
+            case Restart():
+                self.when_restarting(effect)
             case Trace():
                 self._trace(effect)
 

@@ -1,9 +1,9 @@
-"""State hand-over from a diskless replica to its replacement process after a failure (`runtime.crashes`).
+"""What a replica passes to the process that replaces it after a failure (`runtime.crashes`, GUARD-8).
 
 All replicas may fail at the same input. If their votes and their state were gone then, nobody could help them recover.
-So the next process gets what a disk would have: the records, and the state of the stable checkpoint. It starts from
-them as any replica does (DISK-2), and checks the state against its digest (DISK-4). They travel in a file that has no
-name and ends with the process, so no later start can find them and take them for the last votes.
+So the successor of a diskless replica gets what a disk would have: the records, and the state of the stable checkpoint.
+It starts from them as any replica does (DISK-2), and checks the state against its digest (DISK-4). They travel in a
+file that has no name and ends with the process, so no later start can find them and take them for the last votes.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from typing import Final
 
 import msgspec
 
+from quorate.core.effects import Restart
 from quorate.core.ports import Service
 from quorate.core.replica import Replica
 from quorate.host import system
@@ -26,6 +27,49 @@ from quorate.storage.memory import MemoryJournal
 
 DESCRIPTOR: Final = "QUORATE_HANDED_OVER"
 """The environment variable that holds the file descriptor."""
+NOTES: Final = "QUORATE_RESTARTED"
+"""The environment variable that holds the `RestartNotes`."""
+
+
+class RestartNotes(msgspec.Struct):
+    """What a process remembers of the one that it has replaced because of a call (GUARD-8). Times are microseconds of
+    the monotonic clock."""
+
+    restart: Restart
+    ended_at: int | None
+    """None if the native watchdog has ended it."""
+    probations: dict[bytes, int]
+    """See `runtime.accounts`."""
+    checksums: int | None = None
+    """For a diskless replica, the descriptor of a file with its checksums (DISK-7)."""
+
+    def variable(self) -> dict[str, str]:
+        """Return the environment variable for the next process."""
+        return {NOTES: msgspec.json.encode(self).decode()}
+
+
+def take_notes() -> RestartNotes | None:
+    """Return the previous process's notes once, or None. Those of another release may be unreadable."""
+    try:
+        return msgspec.json.decode(os.environ.pop(NOTES, ""), type=RestartNotes)
+    except msgspec.DecodeError:
+        return None
+
+
+def pass_on(data: bytes | memoryview) -> int:
+    """Write *data* to a file without a name that survives `exec`, and return its descriptor."""
+    descriptor = system.anonymous_file()
+    with open(descriptor, "wb", closefd=False) as file:
+        file.write(data)
+    os.set_inheritable(descriptor, True)
+    return descriptor
+
+
+def read_passed(descriptor: int) -> bytes:
+    """Read and close a file of `pass_on`."""
+    with open(descriptor, "rb") as file:
+        file.seek(0)
+        return file.read()
 
 
 class _Memory(msgspec.Struct, array_like=True):
@@ -46,11 +90,8 @@ def hand_over(replica: Replica, service: Service, records: list[Record], inner: 
         stable = newest[0].sequence_number
         journal.append((*newest, Forget(stable)))
         leaves = _leaves_of(service, stable, newest[0].service_digest)
-    descriptor = system.anonymous_file()
-    with open(descriptor, "wb", closefd=False) as file:
-        file.write(msgspec.msgpack.encode(_Memory(journal.records(), stable, list(leaves.items()), first_version)))
-    os.set_inheritable(descriptor, True)
-    os.environ[DESCRIPTOR] = str(descriptor)
+    memory = _Memory(journal.records(), stable, list(leaves.items()), first_version)
+    os.environ[DESCRIPTOR] = str(pass_on(msgspec.msgpack.encode(memory)))
 
 
 def _leaves_of(service: Service, sequence_number: int, root: bytes) -> dict[Path, bytes]:
@@ -71,9 +112,7 @@ def take_over(service: Service) -> list[Record] | None:
     descriptor = os.environ.pop(DESCRIPTOR, None)
     if descriptor is None:
         return None
-    with open(int(descriptor), "rb") as file:
-        file.seek(0)
-        memory = msgspec.msgpack.decode(file.read(), type=_Memory)
+    memory = msgspec.msgpack.decode(read_passed(int(descriptor)), type=_Memory)
     if isinstance(service, ObjectsService):
         service.first_version = memory.first_version
     if memory.stable:

@@ -3,6 +3,9 @@
 The watchdog thread samples the running call, so a healthy call does no extra work. It gets no signal either, whose
 handler would take stack frames from it (GUARD-5): each sample postpones a CPU timer, which expires only if a call keeps
 the GIL from the thread, as a regular expression does. The timer's handler then takes the samples.
+
+The replica then replaces its process (GUARD-8). If a call does not react, as in C code, the heartbeat of the samples
+ends, and a native thread replaces the process in the middle of the turn.
 """
 
 from __future__ import annotations
@@ -12,22 +15,30 @@ import signal
 import sys
 import threading
 import traceback
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 from types import FrameType
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple
 
 import quorate
+from quorate import native
 from quorate.core import stuck
 from quorate.core.context import Core
 from quorate.core.guard import Interruption
 from quorate.errors import ConfigurationError
 from quorate.messages.skips import NOWHERE, covers
 from quorate.runtime.disk.attempts import Executing
+from quorate.runtime.lifetime import STOP_SIGNALS, own_arguments
 from quorate.runtime.logged_service import LOOK_SECONDS, Call, Present, WatchedService
 from quorate.runtime.service_exits import Interrupted
 
+if TYPE_CHECKING or native.is_used:
+    from quorate_native import Watchdog
+
 _OWN_CODE: Final = os.path.dirname(quorate.__file__) + os.sep
+_LIBRARIES: Final = sys.stdlib_module_names | {"sortedcontainers"}
+"""The packages in which Quorate's own services keep data."""
 _SHORTEST_SECONDS: Final = 0.05
 """Minimum duration of an interrupted call. The native core looks for an interruption only after a slow batch."""
 _RETRY_SECONDS: Final = 0.005
@@ -45,43 +56,61 @@ class _Sample(NamedTuple):
 class Interrupts:
     """Raises `Interrupted` in the calls of *service* that must end. `look` must be called every `interval` seconds."""
 
+    is_stopping: ClassVar[bool] = False
+    """Whether this process has received SIGINT or SIGTERM, which the event loop may not have seen yet."""
+
     def __init__(self, core: Core, service: WatchedService, attempts: Executing) -> None:
         self._core, self._service, self._attempts = core, service, attempts
         self._limit = core.settings.call_cpu_ms / 1000 or float("inf")
         self.interval: Final = min(LOOK_SECONDS, max(self._limit / 4, _SHORTEST_SECONDS))
+        self._timer_seconds: Final = 4 * self.interval + 0.5
         self._sample = _Sample(None, 0.0, 0.0)
-        self._is_stopping = False
+        self._watchdog: Watchdog | None = None
 
-    def start(self) -> None:
-        """Install the signal handlers, after those of the event loop, which cannot act during a call."""
+    def start(self, environment: Mapping[str, str] | None = None) -> None:
+        """Install the signal handlers, after those of the event loop, which cannot act during a call. With the next
+        process's *environment*, start the native watchdog too."""
         signal.signal(signal.SIGVTALRM, self._on_timer)
-        for number in (signal.SIGINT, signal.SIGTERM):
+        for number in STOP_SIGNALS:
             signal.signal(number, partial(self._on_stop, signal.getsignal(number)))
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGVTALRM):
+        for number in (*STOP_SIGNALS, signal.SIGVTALRM):
             signal.siginterrupt(number, False)
         self.look()
+        if environment is not None and native.is_used:
+            limit, grace = min(self._limit, 1e9), self._timer_seconds + LOOK_SECONDS
+            command = [os.fsencode(word) for word in own_arguments()]
+            variables = [os.fsencode(f"{name}={value}") for name, value in environment.items()]
+            file, cells = self._attempts.file, self._attempts.watchdog_cells
+            self._watchdog = Watchdog(file, cells, int(limit * 1e6), int(grace * 1e6), command, variables)
 
     def stop(self) -> None:
         """Cancel the timer. Its signal is ignored from now on, as a timer would survive `exec`."""
         signal.setitimer(signal.ITIMER_VIRTUAL, 0)
         signal.signal(signal.SIGVTALRM, signal.SIG_IGN)
+        if self._watchdog is not None:
+            self._watchdog.stop()
 
     def look(self) -> None:
         """Take a sample from the watchdog thread."""
-        signal.setitimer(signal.ITIMER_VIRTUAL, 4 * self.interval + 0.5, self.interval)
-        if self._why_to_end() is not None:
+        signal.setitimer(signal.ITIMER_VIRTUAL, self._timer_seconds, self.interval)
+        if self._take_sample() is not None:
             signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGVTALRM)  # the call may be asleep
 
     def _on_stop(self, previous: object, number: int, frame: FrameType | None) -> None:
-        self._is_stopping = True
+        Interrupts.is_stopping = True
         if callable(previous):
             previous(number, frame)
 
     def _on_timer(self, number: int, frame: FrameType | None) -> None:
-        if (cause := self._why_to_end()) is not None:
+        if (cause := self._take_sample()) is not None:
             signal.setitimer(signal.ITIMER_VIRTUAL, _RETRY_SECONDS, self.interval)
             if _is_in_user_code(frame):
                 raise Interrupted(cause)
+
+    def _take_sample(self) -> str | None:
+        if (cause := self._why_to_end()) is None:
+            self._attempts.watchdog_cells[0] += 1
+        return cause
 
     def _why_to_end(self) -> str | None:
         """Return why the running call must end, or None. Whatever it returns after that is discarded."""
@@ -94,7 +123,7 @@ class Interrupts:
         lasted = now.wall - sample.wall
         if lasted < _SHORTEST_SECONDS:
             return None
-        cause = "the replica is stopping" if self._is_stopping and lasted >= LOOK_SECONDS / 2 else None
+        cause = "the replica is stopping" if self.is_stopping and lasted >= LOOK_SECONDS / 2 else None
         is_late = now.cpu - sample.cpu >= self._limit
         if not (isinstance(call, Call) and call.method == "query"):
             return self._interrupt_batch(call, cause, is_late)
@@ -124,10 +153,10 @@ class Interrupts:
 
 
 def _is_in_user_code(frame: FrameType | None) -> bool:
-    """Whether an exception may be raised in *frame*. In Quorate's code it could tear the tables that a rollback needs,
-    and in an import it would leave a library half loaded. The standard library counts as its caller."""
+    """Whether an exception may be raised in *frame*. In Quorate's code it could tear the checkpoint that the next
+    process needs, and an import must end by itself. `_LIBRARIES` count as their caller."""
     frames = [one for one, _ in traceback.walk_stack(frame)]
     packages = [str(one.f_globals.get("__name__")).partition(".")[0] for one in frames]
-    callers = (one for one, package in zip(frames, packages, strict=True) if package not in sys.stdlib_module_names)
+    callers = (one for one, package in zip(frames, packages, strict=True) if package not in _LIBRARIES)
     caller = next(callers, None)
     return caller is not None and not caller.f_code.co_filename.startswith(_OWN_CODE) and "importlib" not in packages

@@ -5,6 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 import re
+import signal
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -19,6 +20,7 @@ from quorate.services.registry import BUILT_IN
 
 LOCK_FILE: Final = "lock"
 MARKER_FILE: Final = "started"
+STOP_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
 _INCARNATION: Final = re.compile("[0-9a-f]{32}")
 
 
@@ -58,7 +60,23 @@ def begin_anew() -> NoReturn:
     """Replace this process by a new one with the same arguments. The program is read from disk again, and nothing
     that ran before is left in memory."""
     drain_output()
-    os.execve(sys.executable, [*own_command(), *sys.argv[1:]], os.environ)  # with the machine's own time zone
+    os.execve(sys.executable, own_arguments(), os.environ)  # with the machine's own time zone
+
+
+def own_arguments() -> list[str]:
+    """Return the command line that starts this process again."""
+    return [*own_command(), *sys.argv[1:]]
+
+
+def defer_stop_signals() -> None:
+    """Keep SIGINT and SIGTERM pending, also across `exec`. Process 1 of a container would ignore them until it has a
+    handler again."""
+    signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+
+
+def accept_stop_signals() -> None:
+    """Undo `defer_stop_signals`, once their handlers are installed."""
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
 
 
 def environment_for(service: str | None) -> dict[str, str]:

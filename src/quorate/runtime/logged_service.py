@@ -15,14 +15,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from threading import Event, Thread
-from typing import Final, NamedTuple, ParamSpec, TypeVar
+from typing import Final, NamedTuple, ParamSpec, TypeVar, cast
 
 from quorate import native
 from quorate.contract.call_log import OPERATION, RESULT, CallLog
 from quorate.core.ports import Context, Service
 from quorate.objects.naming import Target
 from quorate.objects.surroundings import current_surroundings
-from quorate.runtime.disk.attempts import note_operation, show_operation
+from quorate.runtime.disk.attempts import note_operation, note_reader, show_operation
 from quorate.runtime.divergence.reports import title_of
 from quorate.runtime.divergence.slow_call import WAIT_FOR_INSTALL, SlowCall
 from quorate.runtime.service_exits import Interrupted, WithoutExits, raise_as_exception
@@ -134,6 +134,7 @@ class WatchedService(WithoutExits):
         self._present: Call | None = None
         self.interrupted: Call | None = None
         """The last query that was interrupted. Its result is void, even if it has caught the exception."""
+        self._words = words
         self.execute = self.execution.execute
         self.fetch = _ignoring_errors(self.fetch)  # a peer that asks must not end this replica
         self.release = _ignoring_errors(self.release)  # a failure costs only memory
@@ -147,6 +148,8 @@ class WatchedService(WithoutExits):
     def _guard(self, name: str, method: Callable[P, R]) -> Callable[P, R]:
         def watched(*arguments: P.args, **named: P.kwargs) -> R:
             self._present = call = Call(name, arguments)
+            if name == "query" and self._words is not None:
+                note_reader(self._words, cast(Context, arguments[1]).client)
             try:
                 result = method(*arguments, **named)
                 if self.interrupted is call:
@@ -173,6 +176,8 @@ class WatchedService(WithoutExits):
 
     def _tell(self, error: BaseException, call: Call) -> None:
         """Log an exception, rate-limited by type and location. The first occurrence includes the traceback."""
+        if isinstance(error, MemoryError | Interrupted):
+            traceback.clear_frames(error.__traceback__)  # they may hold the memory that the rest of the turn needs
         places = traceback.extract_tb(error.__traceback__)  # a service that is compiled itself has none
         place = (places[-1].filename, str(places[-1].lineno)) if places else ("", "0")
         kind = (type(error).__name__, *place)

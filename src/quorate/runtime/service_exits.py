@@ -12,7 +12,7 @@ from typing import ParamSpec, TypeVar
 
 from quorate.contract.error_origin import raising_module
 from quorate.contract.hooks import ServiceWrapper
-from quorate.core.guard import OwnTrouble
+from quorate.core.guard import CallInterrupted
 from quorate.core.ports import Service
 from quorate.errors import QuorateError
 from quorate.runtime.crashes import is_panic
@@ -30,9 +30,9 @@ class Interrupted(BaseException):
 
 
 def raise_as_exception(error: BaseException) -> None:
-    """Convert a service *error* that is not an `Exception` into ServiceExit, or an interrupt into OwnTrouble."""
+    """Convert a service *error* that is not an `Exception` into ServiceExit, or an interrupt into `OwnTrouble`."""
     if isinstance(error, Interrupted):
-        raise OwnTrouble(str(error)) from None
+        raise CallInterrupted(str(error)) from None
     if not isinstance(error, Exception) and not is_panic(error):
         raise ServiceExit(f"{type(error).__name__}: {error}".removesuffix(": ")) from error
 

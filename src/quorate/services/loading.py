@@ -89,6 +89,7 @@ def with_settings(settings: Settings, service: Service) -> Service:
     """Apply the settings that can change without recreating the service, and return it."""
     if isinstance(service, ObjectsService):
         service.reply_bytes_max = settings.reply_bytes_max
+        service.can_drop_calls = settings.call_cpu_ms > 0
         service.once_bytes_per_client_max = settings.once_bytes_per_client_max
     return service
 

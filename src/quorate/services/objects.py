@@ -101,6 +101,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """Running checksum of all writes. A replay must reproduce it (DISK-7)."""
         self.reply_bytes_max = Settings().reply_bytes_max
         self.once_bytes_per_client_max = Settings().once_bytes_per_client_max
+        self.can_drop_calls = False
         self.authority = Authority()
         self.request_budget = new_budget()
         self.objects_opened = 0
@@ -228,12 +229,13 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _raise_own_trouble(self, error: Exception | None) -> None:
         """Re-raise a failure local to this replica, which must not become a result.
 
-        A MemoryError in a query is not re-raised: that answer is not stored, a client accepts it only from a quorum,
-        and ordering the operation would stop all those replicas (GUARD-2).
+        Unless the replicas can drop calls, a MemoryError in a query is not re-raised: that answer is not stored, a
+        client accepts it only from a quorum, and ordering the operation would stop all those replicas (GUARD-2).
         """
         if self._served is not None and (served := self._served[1]).trouble is not None:
             error, served.trouble = served.trouble, None
-        if isinstance(error, NotReady) or (isinstance(error, MemoryError) and not self.table.is_asked):
+        is_answer = self.table.is_asked and not self.can_drop_calls
+        if isinstance(error, NotReady) or (isinstance(error, MemoryError) and not is_answer):
             raise error
 
     def _begin_direct_calls(self, context: Context) -> Request | None:

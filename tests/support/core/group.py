@@ -14,7 +14,7 @@ from quorate.auth.keys import KeyPair
 from quorate.compiled_replica import CompiledReplica
 from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.core.context import Core
-from quorate.core.effects import Broadcast, Effect, Persist, Send, SendReply, Trace
+from quorate.core.effects import Broadcast, Effect, Persist, Restart, Send, SendReply, Trace
 from quorate.core.ports import Context, Entropy
 from quorate.core.replica import Replica
 from quorate.errors import AuthenticationFailed
@@ -133,6 +133,7 @@ class Group:
         """Whether TIMER-12 and TIMER-13 hold. Most tests withhold messages to make timers ring at known times."""
         self.unauthentic = 0
         self.turns: Counter[int] = Counter()
+        self.restarts: Counter[int] = Counter()
 
     def perform(self, sender: int, effects: list[Effect]) -> None:
         """Do what a replica wants done."""
@@ -156,6 +157,8 @@ class Group:
                 case SendReply(message, frame):
                     self.replies.append((sender, message))
                     self.reply_frames.append(frame)
+                case Restart():
+                    self.replace_process(sender, effect)
                 case Trace():
                     self.traces[sender].append(effect)
 
@@ -182,6 +185,7 @@ class Group:
         replica._core.timers.waits_for_quorum = self.waits_for_quorum
         self.perform(number, replica.settle(self.now, self.wall))
         self.turns[number] += 1
+        replica = self.replicas[number]
         if not isinstance(replica, CompiledReplica) or self.turns[number] % NATIVE_TURNS == 0:
             replica.check_invariants()
 
@@ -228,6 +232,11 @@ class Group:
         self.replicas[number] = replica
         self.stopped.discard(number)
         return replica
+
+    def replace_process(self, number: int, effect: Restart) -> None:
+        """GUARD-8: restart at once."""
+        self.restarts[number] += 1
+        self.restart(number).resume(effect, self.now, 0)
 
     def run(self) -> None:
         """Deliver until nothing is under way."""

@@ -36,6 +36,7 @@ class SlowGroup(Group):
     def restart(self, number, *rest, **named):
         super().restart(number, *rest, **named)
         self._attach(number)
+        return self.replicas[number]
 
     def ask(self):
         """Order batch 2, with the slow operation at position 1. Returns that operation's identity."""

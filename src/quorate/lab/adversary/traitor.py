@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Protocol
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import ClusterConfiguration
-from quorate.core.effects import Broadcast, Effect, Move, Send
+from quorate.core.effects import Broadcast, Effect, Move, Restart, Send
 from quorate.core.ports import Authenticator, Opened
 from quorate.core.quorum import primary_of, quorums_of
 from quorate.messages.codec import Envelope, decode_envelope, encode_envelope
@@ -212,7 +212,7 @@ class Traitor:
             wall = strategy.wall(wall)
         effects = self._inner.settle(now, wall)
         # Keep the reconfiguration effect, which is not a message. Without it the traitor would act as crashed.
-        moves = [effects.pop()] if effects and isinstance(effects[-1], Move) else []
+        moves = [effects.pop()] if effects and isinstance(effects[-1], Move | Restart) else []
         for strategy in self._strategies:
             effects = [said for effect in effects for said in strategy.says(effect, now)]
             effects += strategy.adds(now)

@@ -7,7 +7,7 @@ from random import Random
 from typing import Any, Final, NamedTuple, Protocol
 
 from quorate.compiled_replica import CompiledReplica
-from quorate.core.effects import Broadcast, CloseLinks, Effect, Move, Persist, Send, SendReply, Trace
+from quorate.core.effects import Broadcast, CloseLinks, Effect, Move, Persist, Restart, Send, SendReply, Trace
 from quorate.core.ports import Opened, Service
 from quorate.core.replay import Replay, ring_bytes
 from quorate.core.replica import Replica
@@ -80,6 +80,7 @@ class Environment(Protocol):
         """Increment the named event counter."""
 
 
+RESTART_TIME: Final = 5000
 LOOK_EVERY: Final = 16
 """Number of event loop iterations between checks of a correct replica's invariants."""
 
@@ -158,6 +159,7 @@ class ReplicaNode:
             Persist: self._persist,
             CloseLinks: lambda effect: None,  # no simulated links: a revoked client's frames still arrive
             Move: lambda effect: self.when_moved(self, effect),
+            Restart: self._replace_process,
             Trace: self._trace,
         }
 
@@ -180,6 +182,21 @@ class ReplicaNode:
         else:
             self._plan_turn()
             self._world.connect(self.address)
+
+    def _replace_process(self, effect: Restart) -> None:
+        """GUARD-8: start again from the disk, unless another fault comes first."""
+        ended = self.behaviour
+
+        def restart() -> None:
+            if self.behaviour is ended:
+                self.behaviour = None
+                self._inbox.clear()
+                self._world.count("process replaced")
+                self.start()
+                if isinstance(self.behaviour, Replica):
+                    self.behaviour.resume(effect, self.clock.monotonic(self._world.now), RESTART_TIME)
+
+        self._world.schedule(self._world.now + RESTART_TIME, restart)
 
     def greet(self, peer: int) -> None:
         """Notify the core of a new connection to *peer*. A traitor is not notified, but still answers PINGs."""

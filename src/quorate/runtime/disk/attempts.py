@@ -27,6 +27,7 @@ from __future__ import annotations
 
 import mmap
 import os
+from array import array
 from pathlib import Path
 from struct import Struct
 from typing import Final, NamedTuple
@@ -36,7 +37,7 @@ from quorate.core.context import Core
 from quorate.core.guard import waiting_record
 from quorate.errors import ConfigurationError
 from quorate.host import system
-from quorate.messages.skips import NOWHERE, Skip, StuckRecord, covers
+from quorate.messages.skips import NOWHERE, QUERY, Skip, StuckRecord, covers
 from quorate.runtime.disk.skipped import FILE as SKIPPED_FILE
 from quorate.runtime.disk.skipped import Batch, read_skipped
 from quorate.runtime.disk.stuck_file import read_stuck, write_stuck
@@ -105,6 +106,11 @@ def note_operation(words: memoryview, client: bytes, operation: bytes) -> None:
     _OPERATION.pack_into(words, 0, client, len(operation), operation[:220])
 
 
+def note_reader(words: memoryview, client: bytes) -> None:
+    """Record the client whose query is about to run in *words*, which is `Executing.words`."""
+    words[: len(client)] = client
+
+
 class Executing:
     """A replica's memory-mapped record of the batch being executed. Implements `core.guard.Attempts`."""
 
@@ -118,6 +124,10 @@ class Executing:
         self.stable = 0
         self._map = _open(folder / FILE, bytes.fromhex(incarnation))
         self.position = memoryview(self._map)[_POSITION_AT:_LAST_POSITION_AT].cast("q")
+        self.fatal_reader: Final = self._map[_OPERATION_AT : _OPERATION_AT + 32] if self.position[0] == QUERY else None
+        """The client in whose query the last process ended, if any."""
+        self.watchdog_cells: Final = array("q", [0, 1])
+        """For the native watchdog: a heartbeat, and the running batch's limit as a multiple of `call_cpu_ms`, or 0."""
         self._has_died = self._count_death()
         self.position[0] = NOWHERE
         notes = _read(self._map)
@@ -136,13 +146,19 @@ class Executing:
         return self._map if is_quiet else None
 
     @property
+    def file(self) -> mmap.mmap:
+        """The memory-mapped file, for the native watchdog."""
+        return self._map
+
+    @property
     def present(self) -> Batch | None:
         """The batch that is being executed."""
         batch = Batch(*_BATCH.unpack_from(self._map, _PRESENT_AT))
         return batch if batch.sequence_number else None
 
-    def resume(self, core: Core) -> None:
-        """Before a new core runs, report the operation that has crashed the process repeatedly, if any (STUCK-1).
+    def resume(self, core: Core, was_overdue: bool = False) -> None:
+        """Before a new core runs, report the operation that has crashed the process repeatedly, if any (STUCK-1). Once
+        is enough if it *was_overdue*, so that the native watchdog has replaced the process.
 
         STUCK-2: after a reboot this file may be outdated, so all batches in the core's log count as replays.
         """
@@ -150,8 +166,11 @@ class Executing:
         if self._map[_BOOT_AT:] != boot:
             _COUNT.pack_into(self._map, _BEFORE_BOOT_AT, core.reads.promised)
             self._map[_BOOT_AT:] = boot or bytes(_SIZE - _BOOT_AT)
-        if suspect is not None and self._has_died and suspect.deaths >= STUCK_DEATHS:
+        if suspect is not None and self._has_died and (was_overdue or suspect.deaths >= STUCK_DEATHS):
             cause = f"the process died {suspect.deaths} times, last at {suspect.describe()}"
+            cause = (
+                f"it exceeded call_cpu_ms and ignored the interrupt, at {suspect.describe()}" if was_overdue else cause
+            )
             stuck.report(core, StuckRecord(*suspect.batch, suspect.position, cause))
 
     def is_replay(self, sequence_number: int) -> bool:
@@ -171,12 +190,13 @@ class Executing:
     def begin(self, sequence_number: int, digest: bytes) -> None:
         """Record that a batch is starting."""
         self._map[_OPERATION_AT:_LAST_WORDS_AT] = _NO_OPERATION
+        self.watchdog_cells[1] = stuck.batch_limit_factor(self.stuck, sequence_number, digest)
         _BATCH.pack_into(self._map, _PRESENT_AT, sequence_number, digest)
 
     def end(self, is_executed: bool) -> None:
         """Record that the batch ended without a crash. If it was not executed, record it as the last failed batch
         (`Suspect`)."""
-        present = self._map[_PRESENT_AT:_DONE_AT]
+        present, self.watchdog_cells[1] = self._map[_PRESENT_AT:_DONE_AT], 1
         batch = Batch(*_BATCH.unpack(present))
         if not is_executed:
             self._suspect_present(0)

@@ -73,7 +73,7 @@ class Found(NamedTuple):
         """Create the driver that performs the core's effects."""
         if self.keeper is not None:
             return PatientDriver(self.keeper, roster, trace)
-        return Driver(MemoryJournal() if native.is_used else None, roster, trace)  # see `runtime.hand_over`
+        return Driver(MemoryJournal(), roster, trace)  # see `runtime.hand_over`
 
 
 def storage_of(folder: ReplicaFolder) -> Path:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorate.core.effects import Broadcast, Effect, Move, Send, SendReply
+from quorate.core.effects import Broadcast, Effect, Move, Restart, Send, SendReply
 from quorate.core.ports import Opened
 from quorate.lab.adversary.traitor import MakeProcess, Process, Tools
 
@@ -39,7 +39,7 @@ class Twins:
                     effects += self._tools.send_each(sorted(side), effect.message, effect.frame)
                 elif isinstance(effect, SendReply) or (isinstance(effect, Send) and effect.receiver in side):
                     effects.append(effect)
-                elif isinstance(effect, Move) and twin is self._twins[0]:
+                elif isinstance(effect, Move | Restart) and twin is self._twins[0]:
                     moves.append(effect)
         return effects + moves
 
