@@ -8,7 +8,7 @@ From state format 5 on, the timers of each object also form a linked list, so th
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import cache
 from itertools import islice
 from typing import Any, Final
@@ -17,12 +17,13 @@ import msgspec
 
 from quorate import lease_grace
 from quorate.objects.methods import Method
-from quorate.objects.rows import Rows, encode, next_number
+from quorate.objects.rows import ChangedRows, Rows, encode, next_number
 from quorate.objects.stored import StoredClass
 from quorate.objects.values import codec
 from quorate.objects.values.hints import Misfit, check_classes
 
 TIMERS_MAX: Final = 10_000_000
+TIMERS_PER_TICK: Final = 100
 _SWEPT_MAX: Final = 100
 """Maximum number of timers that one deletion or tick removes, or adds to their objects' lists."""
 _PAUSE_MIN: Final = 1_000_000
@@ -224,6 +225,20 @@ def take_due(rows: Rows, time: int) -> tuple[int, Timer] | None:
     first = rows.get(_FIRST)
     timer = None if first is None or first[0] > time + time_offset(rows) else remove(rows, first[1])
     return None if timer is None else (first[1], timer)
+
+
+def take_all_due(table: Rows, time: int, write: Callable[[ChangedRows], None]) -> Iterator[tuple[int, Timer]]:
+    """Yield the due timers of one tick, each once its removal is written."""
+    for _ in range(TIMERS_PER_TICK):
+        rows = ChangedRows(table)
+        if postpone_lease(rows, time):
+            write(rows)
+            continue
+        due = take_due(rows, time)
+        write(rows)
+        if due is None:
+            return
+        yield due
 
 
 def suspend(rows: Rows, timer: Timer) -> None:

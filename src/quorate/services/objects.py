@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import sys
 from array import array
-from collections.abc import Callable, Container, Iterator, Mapping
+from collections.abc import Callable, Container, Mapping
 from contextlib import suppress
 from functools import partial
 from random import Random
@@ -30,7 +30,6 @@ from quorate.objects import outcomes, timers
 from quorate.objects.calls import (
     WITH_TYPES,
     Call,
-    Raised,
     RaisedWithFrames,
     RaisedWithTypes,
     Returned,
@@ -59,21 +58,18 @@ from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.served import Served
 from quorate.objects.surroundings import Surroundings, current_surroundings, surround
 from quorate.objects.tracebacks import portable_frames
-from quorate.objects.values.messages import equal_everywhere, without_addresses
+from quorate.objects.untyped_errors import encode_undecodable, encode_untyped
 from quorate.services.registry import Description
 from quorate.services.table import TableService
 
 DESCRIPTION: Final = Description(service="quorate.batteries")
 """The built-in service `objects`: the classes that come with Quorate, and no others."""
-_TRAVELS: Final = (str, bytes, int, float, bool, type(None))
-"""Types of exception arguments that are passed unchanged to untyped callers."""
 _DRAWS: Final = b"\0random"
 """Table key of the random draw counter. It cannot collide with an object's key."""
 VERSION_KEY: Final = b"\0version"
 """Table key of the active code version."""
 _TOKENS: Final = b"\0tokens"
 """Table key of the lower bound for new fencing tokens. Only a restore writes it."""
-_TIMERS_A_TICK: Final = 100
 _SWEPT_A_TICK: Final = 2000
 """Maximum garbage entries deleted per tick. This keeps a tick to milliseconds, and requests run between ticks."""
 
@@ -170,7 +166,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         try:
             calls = decode_calls(operation)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            return _no_calls(error, context)
+            return encode_undecodable(error, context)
         rows, opened = ChangedRows(self.table), self.objects_opened
         execution = None if served is None else Execution(served, self, context, rows)
         has_types = execution is not None and calls[:1] == [WITH_TYPES]
@@ -254,16 +250,13 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self._may_succeed_later |= is_outdated(error)
         if is_outdated(error) and (surroundings := current_surroundings()) is not None:
             OUTPUT.write_traceback(surroundings, error)
-        if has_types:
-            written = msgspec.Raw(write_exception(error))
-            if state_format < features.TRACEBACKS or self._versions is None or self._version is None:
-                return encode_plain(RaisedWithTypes(index, written))
-            frames = portable_frames(error, self._versions.sources(self._version))
-            return encode_plain(RaisedWithFrames(index, written, frames))
-        arguments = [part if type(part) in _TRAVELS else f"<{type(part).__name__}>" for part in error.args]
-        mend = without_addresses if state_format < features.TYPED_CLASSES else partial(equal_everywhere, error=error)
-        arguments = [mend(part) if type(part) is str else part for part in arguments]
-        return encode(Raised(index, type(error).__name__, arguments))
+        if not has_types:
+            return encode_untyped(error, index, state_format)
+        written = msgspec.Raw(write_exception(error))
+        if state_format < features.TRACEBACKS or self._versions is None or self._version is None:
+            return encode_plain(RaisedWithTypes(index, written))
+        frames = portable_frames(error, self._versions.sources(self._version))
+        return encode_plain(RaisedWithFrames(index, written, frames))
 
     def next_deadline(self) -> int | None:
         """When the first timer or expiry is due, or 0 if garbage collection or indexing has work."""
@@ -283,7 +276,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self._write(rows)
         if indexing.QUEUE in self.table:
             call_nested(self._index_some, served, context)
-        for number, timer in self._take_due(context):
+        for number, timer in timers.take_all_due(self.table, context.time, self._write):
             if self.table.call_log is not None:
                 self.table.call_log.add(TIMER, b"", encode_plain((timer.kind, timer.name, timer.method)))
             call_nested(self._fire, served, number, timer, context._replace(client=timer.client))
@@ -309,7 +302,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         suspend all its timers until a new version, as many more may be due."""
         served = self._prepare(context)
         assert served is not None, "older formats have no deadlines"
-        for number, timer in self._take_due(context):
+        for number, timer in timers.take_all_due(self.table, context.time, self._write):
             stored, rows = served.classes.get(timer.kind), ChangedRows(self.table)
             if stored is not None and not stored.kind.is_built_in:
                 timers.suspend(rows, timer)
@@ -321,18 +314,6 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         rows = ChangedRows(self.table)
         timers.time_set_back(rows, microseconds)
         self._write(rows)
-
-    def _take_due(self, context: Context) -> Iterator[tuple[int, timers.Timer]]:
-        for _ in range(_TIMERS_A_TICK):
-            rows = ChangedRows(self.table)
-            if timers.postpone_lease(rows, context.time):
-                self._write(rows)
-                continue
-            due = timers.take_due(rows, context.time)
-            self._write(rows)
-            if due is None:
-                return
-            yield due
 
     def _put_off(self, number: int, timer: timers.Timer, context: Context) -> None:
         rows = ChangedRows(self.table)
@@ -568,17 +549,6 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """Record *version* in the state as the active one."""
         self.table.put(VERSION_KEY, version)
         self._note_force(0)
-
-
-def _no_calls(error: Exception, context: Context) -> bytes:
-    """Encode the error for an undecodable operation. From format 3 it omits the library's message, which may differ
-    between replicas."""
-    if context.state_format >= features.PORTABLE_DECODE_ERRORS or isinstance(error, RecursionError):
-        return encode(Raised(0, "ValueError", ["the operation is no list of calls"]))
-    if isinstance(error, UnicodeDecodeError):
-        raise error
-    what = "no list of calls" if isinstance(error, msgspec.ValidationError) else "damaged"
-    return encode(Raised(0, "ValueError", [f"the operation is {what}: {error}"]))
 
 
 def _log_timer_failure(title: str, error: Exception) -> None:
