@@ -95,7 +95,9 @@ class Shop:
             return 0
 
     def plan(self) -> None:
+        quorate.call_later(0, self.sell)
         quorate.call_later(0, self.loop)
+        quorate.call_later(0, self.sell)
 """
 MISTAKES = ("loop", "append", "recurse", "search", "match", "allocate", "read_and_catch", "compute", "catch", "crash")
 
@@ -120,7 +122,7 @@ def call(tmp_path, monkeypatch):
 @pytest.mark.cluster_settings(call_cpu_ms=400, checkpoint_interval=16, view_change_timeout_max_ms=300_000)
 def test_each_mistake_fails_alone_and_stays_dropped(start_cluster, call, tmp_path):
     cluster = start_cluster("--service", "stuck_shop").wait_until_up()
-    shop, sold = cluster.directory, 0
+    shop, sold = cluster.directory, 2  # by the timers beside the one that loops
     assert call(shop, "plan") == [None]
     for mistake in (one for one in MISTAKES if native.is_used or one not in ("compute", "catch")):
         results = call(shop, *["sell"] * 10, mistake, *["sell"] * 10)
@@ -196,6 +198,6 @@ def test_a_running_call_yields_to_skip_and_to_sigterm(start_cluster, call, helpe
         assert list(map(type, results.result())) == [int, quorate.CallAborted, int]
 
     helpers.quorate_in_background("objects", "call", "Shop", "shop", "plan", "--dir", str(shop), "--timeout", "120")
-    cluster.line(r"`quorate skip \S+ \d+\.tick`")
+    cluster.line(r"`quorate skip \S+ \d+\.timer1`")
     os.kill(cluster.pids()[0], signal.SIGTERM)
     assert cluster.event("replica-exited")["exit_code"] == 0

@@ -182,6 +182,6 @@ def test_a_service_of_the_user_may_be_why_states_differ() -> None:
 
 def test_suspended_timers_are_named_if_a_correct_replica_reports_them(cluster_folder: ClusterFolder) -> None:
     told = {"suspended_timers": ["Shop.loop"]}
-    assert not found(cluster_folder, told).notes
-    (note,) = found(cluster_folder, told, told).notes
-    assert "the timers of `Shop.loop` are suspended" in note
+    assert not found(cluster_folder, told).problems
+    (problem,) = found(cluster_folder, told, told).problems
+    assert "the timers of `Shop.loop` are suspended" in problem

@@ -8,18 +8,19 @@ from difflib import unified_diff
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from quorate.admin.standing import ClusterStatus, standing_of
+from quorate import features
+from quorate.admin.standing import SURVEY_SECONDS, ClusterStatus, standing_of
 from quorate.backup.classes import has_versions, module_of
 from quorate.client.aio import AsyncClient
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
-from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all
 from quorate.objects.calls import Returned, decode_answer, encode_plain
+from quorate.objects.checks.determinism import needs_agreed_values
 from quorate.objects.classes import SWITCH, VERSION, Kind
 from quorate.objects.code.archive import Archive, version_of
-from quorate.objects.code.sources import path_below_root, split, whole_source
+from quorate.objects.code.sources import files_of, path_below_root, split, syntax_errors, whole_source
 from quorate.objects.code.versions import stage
 from quorate.objects.evolution.migrations import read_catalogue
 from quorate.objects.evolution.plan import Plan, plan_upgrade, unsorted_sets
@@ -115,9 +116,21 @@ async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeo
     """Plan an upgrade against the cluster's class catalogue. Returns None if the state format is too old for that."""
     operation = encode_plain([("", "", READ_CATALOGUE.name, ())])
     answer = decode_answer(await client.ask_later(operation, only_reads=True, timeout=timeout))
+    if (state_format := (await standing_of(client, min(timeout / 2, SURVEY_SECONDS))).report.state_format) is None:
+        raise RequestFailed(
+            "nothing was changed: too few replicas report their state format; `quorate status` says more"
+        )
+    files = files_of(path_of(client.configuration.service))
+    if state_format < features.AGREED_VALUES and (
+        found := needs_agreed_values({name: files[name] for name in files.keys() - syntax_errors(files)})
+    ):
+        raise RequestFailed(
+            f"nothing was changed: in state format {state_format}, {found[0].place} {found[0].reason}. "
+            f"First run `quorate upgrade` without MODULE, or {found[0].remedy}"
+        )
     if not isinstance(answer, Returned):
         return None
-    return plan_upgrade(read_catalogue(answer.values[0]), kinds, version, STATE_FORMAT)
+    return plan_upgrade(read_catalogue(answer.values[0]), kinds, version, state_format)
 
 
 async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:

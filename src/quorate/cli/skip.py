@@ -19,7 +19,7 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, REPLICA_FILE, identify, load_configuration, replica_folders
 from quorate.host.own_command import own_name
-from quorate.messages.skips import NOWHERE, TICK, Skip, covers, label
+from quorate.messages.skips import FIRST_TIMER, NOWHERE, TICK, Skip, covers, label
 from quorate.runtime.disk.attempts import Notes, read_notes
 from quorate.runtime.disk.skipped import Batch, add_skipped, read_skipped
 from quorate.runtime.lifetime import LOCK_FILE, is_running
@@ -59,9 +59,11 @@ class Place(NamedTuple):
 
 def parse_target(text: str) -> tuple[int, int]:
     """Parse the name of a batch or an operation into a sequence number and a position."""
-    match = re.fullmatch(r"([0-9]{1,19})(?:\.([0-9]{1,9}|tick))?", text)
+    match = re.fullmatch(r"([0-9]{1,19})(?:\.(?:([0-9]{1,9}|tick)|timer([0-9]{1,2})))?", text)
     if match is None or not 1 <= int(match[1]) <= _NUMBER_MAX:
         raise ValueError(f"{text!r} is neither a batch, such as 1207, nor an operation, such as 1207.3 or 1207.tick")
+    if match[3] is not None:
+        return int(match[1]), FIRST_TIMER + int(match[3])
     return int(match[1]), TICK if match[2] == "tick" else int(match[2] or NOWHERE)
 
 
@@ -146,7 +148,9 @@ def batches_to_skip(places: list[Place], number: int, position: int = NOWHERE) -
     suspects = [place.notes.suspect for place in places if place.notes.suspect is not None]
     positions = {one.position for one in suspects if one.batch in found} - {NOWHERE}
     # A single replica may be slower than the others, and stuck at an earlier operation.
-    is_mistyped = len(places) > 1 and positions and position not in (NOWHERE, *positions)
+    is_mistyped = (
+        len(places) > 1 and positions and not any(covers(position == NOWHERE or (position,), one) for one in positions)
+    )
     if not found or is_mistyped:
         known = "; ".join(place.describe() for place in places)
         raise ConfigurationError(f"no replica here has trouble with batch {label(number, position)}. {known}")

@@ -9,7 +9,7 @@ from __future__ import annotations
 from array import array
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from quorate.contract.authority import Authority
 from quorate.contract.budget import Budget
@@ -17,6 +17,28 @@ from quorate.contract.headroom import Headroom
 from quorate.contract.service import Context, Service, StoredTree
 from quorate.contract.tracking import Tracker
 from quorate.messages.tree import Path
+
+
+class Positions(Protocol):
+    """Where the core is in the batch that it executes (`messages.skips`)."""
+
+    @property
+    def position(self) -> int:
+        """The position of the running operation or timer."""
+
+    def begin_timer(self, index: int) -> bool:
+        """Give the tick's timer with this index a position of its own. Return False if that is dropped (GUARD-4)."""
+
+
+class NoPositions:
+    """The `Positions` of a service without a core, which executes each operation in a batch of its own."""
+
+    position = 0
+
+    def begin_timer(self, index: int) -> bool:
+        """Return True: nothing is dropped."""
+        self.position = index
+        return True
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +76,8 @@ class Hooks:
 
     # State that the service shares with the core
 
+    follow_positions: Callable[[Positions], None] | None
+    """Called by each new core."""
     authority: Authority | None
     request_budget: Budget | None
     disk_headroom: Headroom | None

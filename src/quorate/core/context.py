@@ -121,6 +121,8 @@ class Core:
         self.reads = WaitingReads(*room)
         self.awaits = Awaits(self.hooks.read_tracker, self.meter)
         self.guard = Guard()
+        if self.hooks.follow_positions is not None:
+            self.hooks.follow_positions(self.guard)
         self.replay = Replay()
         self.checkpoints = Checkpoints()
         self.views = Views(configuration.first_view)

@@ -36,7 +36,7 @@ from quorate.contract.error_origin import raising_module
 from quorate.core.effects import Failure as Failure
 from quorate.core.ports import Context
 from quorate.errors import InvariantViolation, NotReady
-from quorate.messages.skips import NOWHERE, TICK, Skip, Stance, StuckRecord, covers, label
+from quorate.messages.skips import FIRST_TIMER, NOWHERE, TICK, Skip, Stance, StuckRecord, covers, label
 from quorate.messages.tree import Path
 
 if TYPE_CHECKING:
@@ -201,6 +201,16 @@ class Guard:
         """The checkpoint that the service still has to freeze. Nothing is executed until it does."""
         self.tick_rests_until = 0
         """Earliest time at which the primary orders another tick after one raised and left its deadline overdue."""
+
+    @property
+    def position(self) -> int:
+        """The position of the running operation or timer."""
+        return self.attempts.position[0]
+
+    def begin_timer(self, index: int) -> bool:
+        """Give the tick's timer with this index a position of its own. Return False if that is dropped (GUARD-4)."""
+        self.attempts.position[0] = FIRST_TIMER + index
+        return FIRST_TIMER + index not in self.dropped
 
 
 def waiting_record(attempts: Attempts, sequence_number: int, digest: bytes) -> StuckRecord | None:

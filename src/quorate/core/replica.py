@@ -116,11 +116,12 @@ class Replica:
         predecessor: Replica | None = None,
     ) -> None:
         """Restore the state from *records*, or take it over from *predecessor*, of the previous configuration."""
+        if predecessor is not None:
+            execution.undo_tentative(predecessor.core)  # while the service still follows that core
         self._core: Final = Core(replica_id, configuration, service, authenticator, tracing, entropy)
         if predecessor is None:
             restart.restore(self._core, records, lost_votes)
         else:
-            execution.undo_tentative(predecessor.core)
             restart.succeed(self._core, predecessor.core)
             self._core.guard.restart_cause = predecessor.core.guard.restart_cause
 

@@ -22,7 +22,7 @@ from quorate.messages.fields import Natural as Natural
 from quorate.messages.fields import ReplicaId as ReplicaId
 from quorate.messages.proofs import ForProofs
 from quorate.messages.reads import Await, Read, ReadReply
-from quorate.messages.skips import TICK, Stance
+from quorate.messages.skips import FIRST_TIMER, Stance
 
 SEPARATE_BYTES: Final = 1024
 """Requests with a larger frame are transmitted separately from their PRE-PREPARE (SEP-1)."""
@@ -295,7 +295,7 @@ class Stuck(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, ta
 
     sequence_number: Natural
     digest: Digest
-    position: Annotated[int, Meta(ge=TICK, lt=2**32)]
+    position: Annotated[int, Meta(ge=FIRST_TIMER, lt=2**32)]
     stance: Stance
     replica: ReplicaId
 

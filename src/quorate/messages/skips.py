@@ -14,6 +14,8 @@ NOWHERE: Final = -2
 """The position while neither an operation nor the tick is running."""
 QUERY: Final = -3
 """The position while a query is running, outside of any batch."""
+FIRST_TIMER: Final = -1000
+"""The position of the first timer that a tick fires. The others follow it."""
 
 Skip = bool | tuple[int, ...]
 """False for nothing, True for the whole batch, or the sorted positions of single operations."""
@@ -64,8 +66,8 @@ class StuckRecord(NamedTuple):
 
 
 def covers(skip: Skip, position: int) -> bool:
-    """Whether *skip* leaves out the operation at *position*."""
-    return skip if isinstance(skip, bool) else position in skip
+    """Whether *skip* leaves out the operation at *position*. The tick includes its timers."""
+    return skip if isinstance(skip, bool) else position in skip or (position < QUERY and TICK in skip)
 
 
 def merged(first: Skip, second: Skip) -> Skip:
@@ -76,7 +78,9 @@ def merged(first: Skip, second: Skip) -> Skip:
 
 
 def label(sequence_number: int, position: int) -> str:
-    """Name an operation as `quorate skip` accepts it: 1207.3, 1207.tick, or 1207 if the position is unknown."""
+    """Name an operation as `quorate skip` accepts it: 1207.3, 1207.tick, 1207.timer0, or 1207 without a position."""
     if position == NOWHERE:
         return str(sequence_number)
+    if position < QUERY:
+        return f"{sequence_number}.timer{position - FIRST_TIMER}"
     return f"{sequence_number}.{'tick' if position == TICK else position}"

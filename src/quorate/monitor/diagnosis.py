@@ -60,7 +60,7 @@ def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
         problems += who_lacks_format([replica for replica in replicas if replica.reachable], present)
     for apart, text in clocks(replicas):
         (problems if apart > 1000 * terms.clock_skew_ms else notes).append(text)
-    notes += suspended_timers(replicas, terms.quorums)
+    problems += suspended_timers(replicas, terms.quorums)
     notes += [text for _, text in agreed_time(replicas, terms.quorums)]
     notes += [*certificates(replicas), *_versions(replicas, terms.quorums), *full_clients(replicas, terms.quorums)]
     return Findings(problems, notes)
@@ -232,7 +232,7 @@ def full_clients(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]
 
 
 def suspended_timers(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
-    """Yield a note for each method whose timers are suspended at f + 1 or more replicas."""
+    """Yield a problem for each method whose timers are suspended at f + 1 or more replicas."""
     for name in confirmed([replica.suspended_timers for replica in replicas], quorums):
         yield (
             f"the timers of `{name}` are suspended, as one was dropped or skipped: "

@@ -114,7 +114,7 @@ class DirectHost:
         self.was_needed = True
         raise _NeedsPython
 
-    next_seed = open = name_of = set_timer = cancel_timer = queue_of = timer_rows = leave
+    next_seed = generator_of = is_library = open = name_of = set_timer = cancel_timer = queue_of = timer_rows = leave
     hashes = reply_bytes_max = time_offset = property(leave)
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from random import Random
 from typing import Any, Final, Protocol
 from zlib import crc32
 
@@ -16,6 +17,7 @@ import msgspec
 
 from quorate import features
 from quorate.contract.authority import Authority
+from quorate.contract.hooks import Positions
 from quorate.core.ports import Context
 from quorate.objects import calls, timers
 from quorate.objects.arguments import read_arguments
@@ -76,6 +78,7 @@ class Service(Protocol):
 
     authority: Authority
     objects_opened: int
+    positions: Positions
     reply_bytes_max: int
 
     def next_seed(self, context: Context) -> bytes:
@@ -155,6 +158,7 @@ class Execution:
         self.reply_bytes_max: Final = service.reply_bytes_max
         self.owner_of = service.authority.owner_of
         self._load_work = 0
+        self._generators: dict[str, Random] = {}
         self._called: type | None = None
         """The class that the client or the timer has called."""
 
@@ -162,6 +166,20 @@ class Execution:
     def has_agreed_values(self) -> bool:
         """Whether clocks and `random` give the agreed values in the current call."""
         return self._served.has_agreed_values and not hasattr(self._called, LOCAL_VALUES)
+
+    def generator_of(self, package: str) -> Random | None:
+        """Return the operation's generator for a package's calls of `random`, or None if that is `quorate.random()`.
+        It leaves no trace in the state, as a tracer may draw at one replica only."""
+        if not self._served.has_separate_draws:
+            return None
+        if package not in self._generators:
+            position = self._service.positions.position
+            self._generators[package] = Random(b"%b %d %b" % (self._context.seed, position, package.encode()))
+        return self._generators[package]
+
+    def is_library(self, package: str) -> bool:
+        """Whether a top-level package has a generator of its own, and is not the user's."""
+        return self._served.has_separate_draws and package not in self._served.own_packages
 
     @property
     def work(self) -> int:

@@ -17,6 +17,7 @@ from quorate.objects.evolution.conversions import Stage
 from quorate.objects.evolution.migrations import Catalogue, Declared, Migration, history_of_built_in
 from quorate.objects.permissions import checks_of, kept_by
 from quorate.objects.stored import StoredClass
+from quorate.objects.surroundings import LOCAL_VALUES
 from quorate.objects.values import codec
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.scopes import MarkingScope, Renamed, Scope
@@ -91,9 +92,26 @@ class Served:
         """Whether JSON calls omit a model's fields with `exclude=True`."""
         return self.catalogue.version_format >= features.EXCLUDED_FIELDS
 
+    @property
+    def has_separate_draws(self) -> bool:
+        """Whether each package has its own stream of `random`, rather than that of `quorate.random()`."""
+        return self.catalogue.version_format >= features.SEPARATE_DRAWS
+
+    @cached_property
+    def _needs_patches(self) -> bool:
+        own = [stored.kind.cls for stored in self.classes.values() if not stored.kind.is_built_in]
+        return self.has_agreed_values and not all(hasattr(cls, LOCAL_VALUES) for cls in own)
+
+    @cached_property
+    def own_packages(self) -> frozenset[str]:
+        """The top-level packages of the user's classes and of their modules, and Quorate's."""
+        kinds = [stored.kind for stored in self.classes.values()]
+        names = [*(kind.module for kind in kinds), *(path for kind in kinds for path in kind.sources)]
+        return frozenset(name.replace("/", ".").partition(".")[0] for name in ("quorate", *names))
+
     def begin_call(self) -> None:
         """Prepare the process for running users' code."""
-        if self.has_agreed_values:
+        if self._needs_patches:
             PATCHES.apply()
         self.class_values.begin_call()
 

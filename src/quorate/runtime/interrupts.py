@@ -49,6 +49,7 @@ class _Sample(NamedTuple):
     """A running call, and the wall and CPU clocks when it was first seen."""
 
     call: Call | Present | None
+    position: int
     wall: float
     cpu: float
 
@@ -64,7 +65,7 @@ class Interrupts:
         self._limit = core.settings.call_cpu_ms / 1000 or float("inf")
         self.interval: Final = min(LOOK_SECONDS, max(self._limit / 4, _SHORTEST_SECONDS))
         self._timer_seconds: Final = 4 * self.interval + 0.5
-        self._sample = _Sample(None, 0.0, 0.0)
+        self._sample = _Sample(None, NOWHERE, 0.0, 0.0)
         self._watchdog: Watchdog | None = None
 
     def start(self, environment: Mapping[str, str] | None = None) -> None:
@@ -116,8 +117,8 @@ class Interrupts:
         """Return why the running call must end, or None. Whatever it returns after that is discarded."""
         call, sample = self._service.present, self._sample
         times = os.times()  # inside a method, the clocks of `time` give the agreed time
-        now = _Sample(call, times.elapsed, times.user + times.system)
-        if call is None or call is not sample.call:
+        now = _Sample(call, self._attempts.position[0], times.elapsed, times.user + times.system)
+        if call is None or call is not sample.call or now.position != sample.position:
             self._sample = now
             return None
         lasted = now.wall - sample.wall
@@ -126,13 +127,13 @@ class Interrupts:
         cause = "the replica is stopping" if self.is_stopping and lasted >= LOOK_SECONDS / 2 else None
         is_late = now.cpu - sample.cpu >= self._limit
         if not (isinstance(call, Call) and call.method == "query"):
-            return self._interrupt_batch(call, cause, is_late)
+            return self._interrupt_batch(call, now.position, cause, is_late)
         if is_late or cause is not None:
             self._service.interrupted = call
         return self._too_long if is_late else cause
 
-    def _interrupt_batch(self, call: Call | Present, cause: str | None, is_late: bool) -> str | None:
-        guard, batch, position = self._core.guard, self._attempts.present, self._attempts.position[0]
+    def _interrupt_batch(self, call: Call | Present, position: int, cause: str | None, is_late: bool) -> str | None:
+        guard, batch = self._core.guard, self._attempts.present
         if batch is None or position == NOWHERE or guard.is_skipping or position in guard.dropped:
             return None  # a rollback repeats earlier batches, or this is neither an operation nor a tick
         if (known := guard.interruption) is not None and known.sequence_number == batch.sequence_number:
@@ -142,7 +143,7 @@ class Interrupts:
                 cause = "an operator had it skipped while it ran"
         is_stuck = cause is None and is_late and stuck.is_limited(self._core, *batch, position)
         cause = self._too_long if is_stuck else cause
-        if cause is None or self._service.present is not call:
+        if cause is None or self._service.present is not call or guard.position != position:
             return None
         guard.interruption = Interruption(batch.sequence_number, position, cause, is_stuck)
         return cause

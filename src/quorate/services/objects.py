@@ -20,6 +20,7 @@ from quorate.config import Settings
 from quorate.contract.authority import Authority
 from quorate.contract.budget import new_budget
 from quorate.contract.call_log import TIMER
+from quorate.contract.hooks import NoPositions, Positions
 from quorate.contract.nesting import call_nested
 from quorate.contract.tracking import EVERYTHING, Tracker, has_own_state
 from quorate.core.ports import Context
@@ -98,6 +99,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self.reply_bytes_max = Settings().reply_bytes_max
         self.once_bytes_per_client_max = Settings().once_bytes_per_client_max
         self.can_drop_calls = False
+        self.positions: Positions = NoPositions()
         self.authority = Authority()
         self.request_budget = new_budget()
         self.objects_opened = 0
@@ -121,6 +123,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def class_sources(self) -> Mapping[str, bytes]:
         """The archived files of the versions, by name."""
         return {} if self._versions is None else self._versions.archive.held
+
+    def follow_positions(self, positions: Positions) -> None:
+        """Take the positions in a batch from this core."""
+        self.positions = positions
 
     def load_version(self) -> None:
         """Load the version in force before a call needs it, or set `version_trouble`."""
@@ -276,7 +282,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self._write(rows)
         if indexing.QUEUE in self.table:
             call_nested(self._index_some, served, context)
-        for number, timer in timers.take_all_due(self.table, context.time, self._write):
+        for index, (number, timer) in enumerate(timers.take_all_due(self.table, context.time, self._write)):
+            if context.state_format >= features.TIMER_POSITIONS and not self.positions.begin_timer(index):
+                self._suspend(served, number, timer, context)
+                continue
             if self.table.call_log is not None:
                 self.table.call_log.add(TIMER, b"", encode_plain((timer.kind, timer.name, timer.method)))
             call_nested(self._fire, served, number, timer, context._replace(client=timer.client))
@@ -298,16 +307,19 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self._write(rows)
 
     def skip_tick(self, context: Context) -> None:
-        """GUARD-4: postpone the timers of a skipped tick, as any of them may crash replicas. For a user's method,
-        suspend all its timers until a new version, as many more may be due."""
+        """GUARD-4: postpone the timers of a skipped tick, as any of them may crash replicas."""
         served = self._prepare(context)
         assert served is not None, "older formats have no deadlines"
         for number, timer in timers.take_all_due(self.table, context.time, self._write):
-            stored, rows = served.classes.get(timer.kind), ChangedRows(self.table)
-            if stored is not None and not stored.kind.is_built_in:
-                timers.suspend(rows, timer)
-            self._write(rows)
-            self._put_off(number, timer, context)
+            self._suspend(served, number, timer, context)
+
+    def _suspend(self, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
+        """Postpone a timer. For a user's method, suspend all its timers until a new version, as many may be due."""
+        stored, rows = served.classes.get(timer.kind), ChangedRows(self.table)
+        if stored is not None and not stored.kind.is_built_in:
+            timers.suspend(rows, timer)
+        self._write(rows)
+        self._put_off(number, timer, context)
 
     def time_set_back(self, microseconds: int) -> None:
         """Adjust for a clock reset, so that timers and leases keep their remaining time."""

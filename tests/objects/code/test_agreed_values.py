@@ -25,6 +25,8 @@ from time import time as seconds
 import pytest
 
 import quorate
+from quorate.errors import NotReady
+from quorate.objects.code import interception
 from quorate.objects.code.agreed_values import PATCHES
 from quorate.testing import LocalCluster
 from support.clusters import create_for_up
@@ -103,6 +105,57 @@ def test_random_numbers_depend_on_the_agreed_seed_alone(draw):
     assert drawn == [second.show(draw), second.show(draw)]
     assert len({*drawn, probe(seed=1).show(draw)}) == 3
     assert random.getstate() == state
+
+
+def in_library(expression):
+    return eval(expression, {"__name__": "tracer.ids", "random": random, "uuid": uuid, "os": os})
+
+
+@pytest.mark.parametrize(
+    "draw", ["random.getrandbits(64)", "random.Random().random()", "random.seed(1)", "uuid.uuid4()"]
+)
+def test_the_draws_of_a_library_change_no_other_number_and_no_state(draw):
+    quiet, traced = LocalCluster(now=NOW), LocalCluster(now=NOW)
+    for own in ("0", "random.random(), quorate.uuid()"):
+        expected = quiet.open(Probe, "a").show(f"(0, {own})[1:]")
+        assert traced.open(Probe, "a").show(f"(in_library({draw!r}), {own})[1:]") == expected
+    assert traced.clock.service.checkpoint(1) == quiet.clock.service.checkpoint(1)
+    assert probe().show(f"in_library({draw!r})") == probe().show(f"in_library({draw!r})")
+
+
+def test_a_library_gets_no_predictable_key():
+    with pytest.raises(RuntimeError, match="entropy"):
+        probe().show("in_library('os.urandom(16)')")
+
+
+def test_seeding_random_does_not_repeat_ids():
+    one = probe()
+    assert one.show("seed(7) or quorate.uuid()") != one.show("seed(7) or quorate.uuid()")
+
+
+def test_a_version_of_format_5_keeps_its_numbers(bank_of):
+    bank = bank_of("n: int = 0")
+    bank.state_format, repeats = 5, "len({__import__('random').seed(7) or quorate.uuid() for _ in 'ab'})"
+    bank["a"].do("self.n = 1")
+    bank.state_format = 6
+    bank.restart()
+    assert bank["a"].show(repeats) == "1"
+    assert "no longer shares" in bank.plan("x: int = 0").changes[-1]
+    bank.switch("x: int = 0")
+    assert bank["a"].show(repeats) == "2"
+
+
+@pytest.mark.parametrize(
+    ("target", "value", "problem"),
+    [("sysconfig.get_config_var", lambda _: 1, "no GIL"), (f"{interception.__name__}._HEADER_BYTES", 8, "layout")],
+)
+def test_an_unknown_interpreter_is_not_patched(monkeypatch, target, value, problem):
+    PATCHES.remove()
+    monkeypatch.setattr(interception, "_why_unsafe", interception._why_unsafe.__wrapped__)
+    monkeypatch.setattr(target, value)
+    with pytest.raises(NotReady, match=f"{problem}.*local_values"):
+        PATCHES.apply()
+    assert probe(LocalProbe).show("quorate.now().year") == "2001"
 
 
 def test_a_seed_gives_the_numbers_of_plain_python():

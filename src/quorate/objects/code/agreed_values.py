@@ -20,6 +20,7 @@ from types import BuiltinFunctionType, FrameType, MethodType
 from typing import Any, Final, NoReturn
 
 from quorate.objects import surroundings
+from quorate.objects.code import interception
 from quorate.objects.code.interception import AttributePatch, Function, FunctionPatch, bound_builtins
 
 _EXEMPT: Final = (
@@ -94,12 +95,35 @@ def _now(_: Function, cls: type[datetime], tz: tzinfo | None = None) -> datetime
     return cls.fromtimestamp(seconds, tz).replace(microsecond=microseconds)
 
 
+def _calling_frames() -> Iterator[FrameType]:
+    frame: FrameType | None = sys._getframe()
+    while frame is not None:
+        if frame.f_globals.get("__name__") not in (__name__, interception.__name__):
+            yield frame
+        frame = frame.f_back
+
+
+def _calling_package() -> str:
+    """The top-level package that has called `random` or `uuid`."""
+    packages = (str(frame.f_globals.get("__name__")).partition(".")[0] for frame in _calling_frames())
+    return next(package for package in packages if package not in ("random", "uuid"))
+
+
+def _host() -> Any:
+    running: Any = surroundings.current_surroundings()
+    return running.host
+
+
+def _generator() -> random.Random:
+    return _host().generator_of(_calling_package()) or surroundings.random()
+
+
 def _draw(name: str, _: Function, /, *arguments: Any, **named: Any) -> Any:
-    return getattr(surroundings.random(), name)(*arguments, **named)
+    return getattr(_generator(), name)(*arguments, **named)
 
 
 def _seed(original: Function, generator: random.Random, a: Any = None, version: int = 2) -> None:
-    original(generator, surroundings.random().getrandbits(256) if a is None else a, version)
+    original(generator, _generator().getrandbits(256) if a is None else a, version)
 
 
 def _refuse(*_: object, **__: object) -> NoReturn:
@@ -107,6 +131,14 @@ def _refuse(*_: object, **__: object) -> NoReturn:
         "a replicated method cannot draw entropy, as `uuid4` and `secrets` do: use `quorate.uuid()` for an id, and let "
         "the caller pass a secret"
     )
+
+
+def _urandom(_: Function, size: int, /) -> bytes:
+    """A library's `uuid4` is agreed, as tracers make their ids with it. Refusing it would fail the call only at replicas
+    that have the tracer turned on. Other entropy may be meant for a key, and must never be predictable."""
+    if next(_calling_frames()).f_code is not uuid.uuid4.__code__ or not _host().is_library(_calling_package()):
+        _refuse()
+    return _generator().randbytes(size)
 
 
 _FUNCTIONS: Final[dict[tuple[object, str], Function]] = {
@@ -118,7 +150,8 @@ _FUNCTIONS: Final[dict[tuple[object, str], Function]] = {
     (time, "asctime"): lambda original, moment=None: original(moment or time.localtime()),
     (time, "strftime"): lambda original, form, moment=None: original(form, moment or time.localtime()),
     **{(random, name): partial(_draw, name) for name in random.__all__ if name.islower()},
-    **dict.fromkeys([(os, "urandom"), (os, "getrandom"), (uuid, "_generate_time_safe")], _refuse),
+    (os, "urandom"): _urandom,
+    **dict.fromkeys([(os, "getrandom"), (uuid, "_generate_time_safe")], _refuse),
 }
 _CLASS_METHODS: Final[dict[str, Function]] = {
     "now": _now,
@@ -157,6 +190,7 @@ class _Patches:
         """Apply the patches, unless they are applied."""
         if self._are_applied:
             return
+        interception.check_interpreter()
         for (module, name), agreed in _FUNCTIONS.items():
             self._add(getattr(module, name, None), agreed)
         if self._module_count != len(sys.modules):  # the search takes milliseconds

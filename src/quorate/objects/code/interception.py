@@ -9,9 +9,14 @@ from __future__ import annotations
 
 import ctypes
 import gc
+import sys
+import sysconfig
 from collections.abc import Callable
+from functools import cache
 from types import BuiltinFunctionType, MethodType
 from typing import Any, Final
+
+from quorate.errors import NotReady
 
 Function = Callable[..., Any]
 
@@ -25,6 +30,44 @@ _new_builtin: Final = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctype
 
 class _PyMethodDef(ctypes.Structure):
     _fields_ = (("name", ctypes.c_char_p), ("call", ctypes.c_void_p), ("flags", ctypes.c_int), ("doc", ctypes.c_char_p))
+
+
+def check_interpreter() -> None:
+    """Raise NotReady unless the patches are safe in this interpreter. That is local to a replica, and never a result."""
+    if (problem := _why_unsafe()) is not None:
+        raise NotReady(
+            f"clocks and `random` cannot give agreed values in methods, as {problem}. Use a standard build of CPython "
+            "3.11 to 3.15, or write `@quorate.local_values` above all classes and call `quorate.now()` and "
+            "`quorate.random()`"
+        )
+
+
+@cache
+def _why_unsafe() -> str | None:
+    if sys.implementation.name != "cpython":
+        return f"this is {sys.implementation.name}"
+    if sysconfig.get_config_var("Py_GIL_DISABLED"):
+        return "this build of Python has no GIL"
+    return None if _has_known_layout() else f"the functions of Python {sys.version.split()[0]} have an unknown layout"
+
+
+def _has_known_layout() -> bool:
+    """Whether both kinds of function consist of exactly the pointers that `FunctionPatch` exchanges."""
+    builtin, method = [].append, MethodType(check_interpreter, Function)
+    if [type(one).__basicsize__ - _HEADER_BYTES for one in (builtin, method)] != [
+        5 * _POINTER_BYTES,
+        4 * _POINTER_BYTES,
+    ]:
+        return False
+    if [type(one).__weakrefoffset__ - _HEADER_BYTES for one in (builtin, method)] != [
+        3 * _POINTER_BYTES,
+        2 * _POINTER_BYTES,
+    ]:
+        return False
+    of_builtin, of_method = ((ctypes.c_void_p * 2).from_address(id(one) + _HEADER_BYTES) for one in (builtin, method))
+    if [of_builtin[1], *of_method] != [id(builtin.__self__), id(method.__func__), id(method.__self__)]:
+        return False
+    return bool(_PyMethodDef.from_address(of_builtin[0]).name == b"append")
 
 
 class FunctionPatch:

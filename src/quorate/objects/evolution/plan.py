@@ -49,6 +49,8 @@ def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, sta
         changes.append("methods run in UTC and the C locale from this version on")
     if after.has_agreed_values and not before.has_agreed_values:
         changes.append("clocks and `random` give agreed values in methods from this version on, and entropy is refused")
+    elif before.version_format < features.SEPARATE_DRAWS <= after.version_format:
+        changes.append("`random` no longer shares its numbers with `quorate.random()` from this version on")
     is_hiding_new = before.version_format < features.EXCLUDED_FIELDS <= after.version_format
     types = (method.returns for kind in own.values() for method in kind.methods.values())
     for cls in sorted(set(classes_of(types)), key=lambda cls: cls.__name__) if is_hiding_new else ():
