@@ -99,4 +99,5 @@ VERSION_FORMAT: Final = 6  # the catalogue records the format in which the versi
 PLAIN_JSON: Final = 6  # one spelling in schemas; queries in OpenAPI's style; aliases; the place of a refused argument
 EXCLUDED_FIELDS: Final = 6  # in new versions of classes, JSON calls omit a model's fields with `exclude=True`
 SEPARATE_DRAWS: Final = 6  # in new versions of classes, each package has its own stream of `random`
+SUSPENDED_CALLS: Final = 6  # a key that repeats dropped calls loses their methods for a while
 TIMER_POSITIONS: Final = 6  # a stuck timer is dropped alone

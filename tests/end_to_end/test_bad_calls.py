@@ -129,6 +129,13 @@ def test_each_mistake_fails_alone_and_stays_dropped(start_cluster, call, tmp_pat
         assert type(results.pop(10)) is quorate.CallAborted, f"{mistake}\n{cluster.output}"
         assert sorted(results) == list(range(sold + 1, (sold := sold + 20) + 1))
 
+    assert "Shop.match is suspended for this key" in str(call(shop, "match")[0])
+    status = run_quorate("status", str(shop)).stdout
+    assert "`Shop.match` is suspended for client" in status
+    assert "PROBLEM: the timers of `Shop.loop` are suspended" in status
+    assert run_quorate("objects", "resume", str(shop)).returncode == 0
+    assert "is suspended for client" not in run_quorate("status", str(shop)).stdout
+
     folders = [shop / f"replica-{at}" for at in range(4)]
     for folder in folders:
         Helpers.kill(int((folder / LOCK_FILE).read_text()))

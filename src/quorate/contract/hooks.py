@@ -57,6 +57,9 @@ class Hooks:
     skip_tick: Callable[[Context], None] | None
     """Replaces `tick` in a skipped batch. It sets aside the work that is due, as that may have caused the crash
     (GUARD-4)."""
+    skip_operation: Callable[[bytes, Context], None] | None
+    """Replaces `execute` for a dropped operation, from state format 6 on. A service that has it keeps the penalties of
+    clients itself."""
     time_set_back: Callable[[int], None] | None
     """Move stored deadlines after the agreed time was set back by this many microseconds (TIME-4)."""
     state_was_repaired: Callable[[], None] | None

@@ -381,6 +381,7 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
         if size > limit or (budget is not None and budget[0] < 0):
             break
         if position in dropped:
+            guard.skip_operation(core, operation, context)
             return (Outcome.ABORTED, (*results, None)) if outcome == Outcome.EXECUTED else (outcome, tuple(results))
         if grant.is_read_only and not only_reads(core, operation):
             outcome = Outcome.READ_ONLY

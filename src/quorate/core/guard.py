@@ -30,8 +30,10 @@ from __future__ import annotations
 import errno
 from array import array
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 
+from quorate import features
 from quorate.contract.error_origin import raising_module
 from quorate.core.effects import Failure as Failure
 from quorate.core.ports import Context
@@ -311,6 +313,17 @@ def call_hook(core: Core, name: str, hook: Callable[[_Argument], object] | None,
         raise_own_trouble(error)
         core.refuse("SERVICE", f"raised {type(error).__name__}", name)
         return None
+
+
+def keeps_penalties(core: Core) -> bool:
+    """Whether the service punishes a client's dropped operations, in the replicated state."""
+    return core.hooks.skip_operation is not None and core.tables.state_format >= features.SUSPENDED_CALLS
+
+
+def skip_operation(core: Core, operation: bytes, context: Context) -> None:
+    """GUARD-4: tell the service of a dropped operation, if it wants to know."""
+    if keeps_penalties(core) and (hook := core.hooks.skip_operation) is not None:
+        call_hook(core, "skip_operation", partial(hook, operation), context)
 
 
 def may_execute(core: Core, sequence_number: int, digest: bytes) -> bool:

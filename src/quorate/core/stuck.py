@@ -16,7 +16,7 @@ from typing import Final
 
 from quorate import features
 from quorate.core.context import MILLISECOND, Core
-from quorate.core.guard import Poll, waiting_record
+from quorate.core.guard import Poll, keeps_penalties, waiting_record
 from quorate.core.meter import StuckCall
 from quorate.core.ports import Opened
 from quorate.messages.codec import decode, decode_envelope
@@ -93,7 +93,8 @@ def settle(core: Core) -> bool:
         patience = SLOWEST_PEER * cost + core.settings.view_change_timeout_max_ms * MILLISECOND
         guard.poll = Poll(record.operation, core.now + patience)
     poll = guard.poll
-    _charge(core, record)
+    if not keeps_penalties(core):
+        _charge(core, record)
     if record.stance is Stance.STUCK and (vote := choose_vote(core, poll)) is not None:
         voted = record._replace(stance=vote)
         if _keep(core, voted):

@@ -183,6 +183,8 @@ class Report(Struct, frozen=True, kw_only=True):
     class_version: str | None = None
     suspended_timers: list[str] = []
     """Some of the methods whose timers wait for another version of the classes."""
+    suspended_calls: list[str] = []
+    """Some of the methods that are suspended for a key, each with the key's name and the end."""
     approvals_needed: int | None = None
     approved_version: str | None = None
     disk: Disk | None = None

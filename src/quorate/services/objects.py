@@ -24,10 +24,10 @@ from quorate.contract.hooks import NoPositions, Positions
 from quorate.contract.nesting import call_nested
 from quorate.contract.tracking import EVERYTHING, Tracker, has_own_state
 from quorate.core.ports import Context
-from quorate.errors import ConfigurationError, KeyReused, NotReady, TooManyKeys
+from quorate.errors import CallAborted, ConfigurationError, KeyReused, NotReady, TooManyKeys
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
-from quorate.objects import outcomes, timers
+from quorate.objects import outcomes, penalties, timers
 from quorate.objects.calls import (
     WITH_TYPES,
     Call,
@@ -54,6 +54,7 @@ from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.growth import no_space, outgrows, refuse_growth
 from quorate.objects.idempotency import Keyed, read_keyed, with_key
+from quorate.objects.naming import targets_of
 from quorate.objects.output import OUTPUT
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.served import Served
@@ -243,7 +244,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _begin_direct_calls(self, context: Context) -> Request | None:
         if self._served is None or self._format_in_force != context.state_format or context.is_disk_full:
             return None
-        return begin_request(self._served[1], context, self)
+        return None if context.client in penalties.read(self.table) else begin_request(self._served[1], context, self)
 
     def _raised_directly(self, error: Exception, context: Context) -> bytes | None:
         """Encode an exception raised on the native fast path. Return None to rerun the call in `Execution` if the
@@ -253,7 +254,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         """Encode the result of an operation whose call at *index* raised *error*."""
         self._raise_own_trouble(error)
-        self._may_succeed_later |= is_outdated(error)
+        is_suspended = state_format >= features.SUSPENDED_CALLS and isinstance(error, CallAborted)
+        self._may_succeed_later |= is_outdated(error) or is_suspended
         if is_outdated(error) and (surroundings := current_surroundings()) is not None:
             OUTPUT.write_traceback(surroundings, error)
         if not has_types:
@@ -269,6 +271,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if GARBAGE in self.table or indexing.QUEUE in self.table or timers.needs_sweep(self.table):
             return 0
         due, expiry = timers.next_due(self.table), outcomes.next_expiry(self.table)
+        if penalties.ROW in self.table:
+            due = min(one for one in (due, penalties.next_due(self.table)) if one is not None)
         return due if expiry is None or (due is not None and due < expiry) else expiry
 
     def tick(self, context: Context) -> None:
@@ -279,6 +283,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         sweep(rows, _SWEPT_A_TICK)
         timers.sweep(rows)
         outcomes.expire(rows, context.time, _SWEPT_A_TICK)
+        penalties.expire(rows, context.time)
         self._write(rows)
         if indexing.QUEUE in self.table:
             call_nested(self._index_some, served, context)
@@ -320,6 +325,18 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             timers.suspend(rows, timer)
         self._write(rows)
         self._put_off(number, timer, context)
+
+    def skip_operation(self, operation: bytes, context: Context) -> None:
+        """GUARD-4: count a dropped operation against its client."""
+        if (served := self._prepare(context)) is None:
+            return
+        titles = []
+        for target in targets_of(operation):
+            with suppress(LookupError):
+                titles.append(penalties.title_of(served.named(target.kind), target.method))
+        penalties.note_drop(rows := ChangedRows(self.table), context.client, titles, context.time)
+        self._write(rows)
+        self._note_force(0)  # the native fast path has to ask again whom it serves
 
     def time_set_back(self, microseconds: int) -> None:
         """Adjust for a clock reset, so that timers and leases keep their remaining time."""
@@ -512,6 +529,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 return None  # its approval still stands, but must not resume timers that crashed the replicas
             rows.put(CATALOGUE, write_catalogue(catalogue))
             timers.resume_all(rows)
+            penalties.lift(rows)
         rows.put(VERSION_KEY, arguments[0])
         return None
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 import platform
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from hashlib import sha256
+from itertools import islice
 from typing import Final, NamedTuple
 
 import msgspec
@@ -27,6 +28,7 @@ from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Refused, Report
 from quorate.net.handshake import NO_HALF, Refusal, names_halves
 from quorate.net.links import Dialer
+from quorate.objects import penalties
 from quorate.runtime.disk.durability import Found
 from quorate.runtime.divergence.recorder import Recorder
 from quorate.runtime.driver import Outlet
@@ -196,6 +198,7 @@ class Inspector:
             class_versions=_versions_of(service),
             class_version=_version_in_force(service, self._parts.replica),
             suspended_timers=service.suspended_timers()[:_NAMES_MAX],
+            suspended_calls=list(islice(_suspended_calls(service, self._parts.replica), _NAMES_MAX)),
         )
 
     def _with_clients(self, told: Report) -> Report:
@@ -276,6 +279,13 @@ def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
         "replicas": _digest_of(configuration.replicas),
         "clients": _digest_of(() if configuration.chain else clients),  # a newcomer may list others
     }
+
+
+def _suspended_calls(service: ObjectsService, replica: Replica) -> Iterator[str]:
+    for client, penalty in penalties.read(service.table).items():
+        if (grant := replica.core.tables.access.grant(client)) is not None:
+            for title, ends in penalty.suspended.items():
+                yield f"`{title}` is suspended for client {grant.name} until {penalties.show_end(service.table, ends)}"
 
 
 def _versions_of(service: ObjectsService) -> list[str]:
