@@ -100,4 +100,5 @@ PLAIN_JSON: Final = 6  # one spelling in schemas; queries in OpenAPI's style; al
 EXCLUDED_FIELDS: Final = 6  # in new versions of classes, JSON calls omit a model's fields with `exclude=True`
 SEPARATE_DRAWS: Final = 6  # in new versions of classes, each package has its own stream of `random`
 SUSPENDED_CALLS: Final = 6  # a key that repeats dropped calls loses their methods for a while
+STUCK_ROUNDS: Final = 6  # after a vote to run it, an operation has twice the limit instead of none
 TIMER_POSITIONS: Final = 6  # a stuck timer is dropped alone

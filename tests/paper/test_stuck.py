@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 
+import msgspec
 import pytest
 
 from quorate.core import execution, reads
@@ -11,6 +12,7 @@ from quorate.core.replay import Replay, ring_bytes
 from quorate.core.state import Mode
 from quorate.errors import NotReady
 from quorate.lab.sim.stuck_calls import MemoryAttempts
+from quorate.messages.codec import encode
 from quorate.messages.protocol import Outcome, Stuck
 from quorate.messages.reads import Await
 from quorate.messages.skips import Stance
@@ -105,7 +107,7 @@ def test_stuck_3_a_liar_and_two_slow_replicas_drop_nothing():
     group = SlowGroup(slow=(0, 1))
     group.stopped.add(3)
     group.reaches = lambda sender, receiver, message: not (sender == 2 and isinstance(message, Stuck))
-    group.say(3, Stuck(*group.ask(), Stance.DROP, 3))
+    group.say(3, Stuck(*group.ask(), Stance.DROP, 3, 1))
     assert group.totals()[:3] == [0, 0, 111]
 
     group.reaches = lambda *_: True
@@ -121,12 +123,45 @@ def test_stuck_3_without_one_replica_the_operation_runs_unless_an_operator_skips
     assert group.totals()[:3] == [total] * 3
 
 
+@pytest.mark.parametrize(("state_format", "total"), [(5, 0), (6, 1)])
+def test_stuck_7_a_replica_that_returns_after_several_rounds_completes_the_vote(state_format, total):
+    group = SlowGroup(state_format=state_format)
+    group.fail = lack_memory
+    group.stopped.add(3)
+    group.ask()
+    group.advance(9000)
+    assert group.attempts[0].stuck[0].round == (4 if state_format == 6 else 0)
+
+    group.restart(3)
+    group.advance(1500)
+    assert group.totals() == [total] * 4
+    assert state_format == 5 or group.restarts[3] == 1
+
+
+def test_stuck_4_each_round_doubles_the_limit_until_the_operation_finishes():
+    group = SlowGroup(slow=(0, 1, 2))
+    group.fail = lambda core: core.guard.attempts.exceed_limit(core, cost=8)
+    group.ask()
+    group.advance(3000)
+    assert (group.totals(), group.restarts) == ([111] * 4, dict.fromkeys(range(3), 3))
+
+
+def test_stuck_7_one_liar_moves_nobody_to_another_round():
+    group, operation = without_replica_3()
+    group.say(3, Stuck(*operation, Stance.STUCK, 3, 7))
+    assert [one.stuck[0].round for one in group.attempts[:3]] == [1] * 3
+
+
+def test_without_rounds_the_message_is_that_of_release_0_5():
+    assert msgspec.msgpack.decode(encode(Stuck(2, bytes(32), 1, Stance.RUN, 3))) == [31, 2, bytes(32), 1, 2, 3]
+
+
 @pytest.mark.parametrize(("stance", "total"), [(Stance.DROP, 1), (Stance.RUN, 111)])
 def test_stuck_5_a_quorum_that_a_liar_shows_to_one_replica_reaches_all(stance, total):
     group, operation = without_replica_3()
     group.reaches = lambda *_: False
-    group.say(3, Stuck(*operation, Stance.RUN if stance is Stance.DROP else Stance.DROP, 3), 2)
-    group.say(3, Stuck(*operation, stance, 3), 0, 1)
+    group.say(3, Stuck(*operation, Stance.RUN if stance is Stance.DROP else Stance.DROP, 3, 1), 2)
+    group.say(3, Stuck(*operation, stance, 3, 1), 0, 1)
     group.restart(1)  # it keeps its own vote, and forgets the liar's
     group.reaches = lambda *_: True
     group.advance(1500)

@@ -168,11 +168,14 @@ class Interruption(NamedTuple):
 class Poll:
     """The running vote on the operation that blocks this replica, which votes RUN at *deadline* (STUCK-3)."""
 
-    def __init__(self, operation: tuple[int, bytes, int], deadline: int) -> None:
+    def __init__(self, operation: tuple[int, bytes, int], deadline: int, round_number: int = 0) -> None:
         self.operation: Final = operation
+        self.round: Final = round_number
         self.deadline: Final = deadline
         self.heard: Final[dict[Stance, dict[int, bytes]]] = {stance: {} for stance in Stance}
         """The signed frames, by stance and sender."""
+        self.rounds: dict[int, int] = {}
+        """The highest round that each peer has named."""
         self.resend_at = 0
 
 

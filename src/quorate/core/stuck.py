@@ -4,9 +4,11 @@ STUCK-1  A replica whose operation exceeds `call_cpu_ms`, runs out of memory or 
          and does not run it again until the vote has ended.
 STUCK-2  It never does so for an operation that it may have finished before.
 STUCK-3  Once the batch is decided, it casts one vote. DROP needs all n replicas to be stuck.
-STUCK-4  With a quorum of DROP the batch runs without the operation. With a quorum of RUN it runs without a limit.
+STUCK-4  With a quorum of DROP the batch runs without the operation. With a quorum of RUN it runs with twice the
+         limit, which may lead to another round. Before state format 6 it runs without a limit.
 STUCK-5  A replica that has passed the operation answers with that quorum, or with RUN if it was never stuck on it.
 STUCK-6  A drop is followed by a checkpoint, which replicas without a vote fetch.
+STUCK-7  A stuck replica moves on to a round that f + 1 others have reached, and is stuck there without another try.
 """
 
 from __future__ import annotations
@@ -27,6 +29,7 @@ RECORDS_KEPT: Final = 256
 """Number of recent records that outlive their checkpoint, which may not be on disk yet when it becomes stable."""
 SLOWEST_PEER: Final = 4
 """How many times `call_cpu_ms` a peer may need to get stuck too, as it may have only a share of a processor."""
+DOUBLINGS_MAX: Final = 20
 
 
 def is_limited(core: Core, sequence_number: int, digest: bytes, position: int) -> bool:
@@ -37,16 +40,39 @@ def is_limited(core: Core, sequence_number: int, digest: bytes, position: int) -
     is_member = core.replica_id < core.replica_count  # nobody has seen a newcomer's results
     if is_member and (core.guard.attempts.is_replay(sequence_number) or sequence_number <= core.replay.until):
         return False
-    return all(record.position < position for record in _records_of(core, sequence_number, digest))
+    records = _records_of(core, sequence_number, digest)
+    return all(one.position < position or (one.position == position and _has_next_round(one)) for one in records)
+
+
+def _has_next_round(record: StuckRecord) -> bool:
+    return record.round > 0 and record.is_final and record.stance is Stance.RUN
+
+
+def limit_factor(core: Core, sequence_number: int, digest: bytes, position: int) -> int:
+    """STUCK-4: return an operation's limit as a multiple of `call_cpu_ms`."""
+    rounds = (one.round for one in _records_of(core, sequence_number, digest) if one.position == position)
+    return _doubled(max(rounds, default=0))
+
+
+def _doubled(times: int) -> int:
+    return 1 << min(times, DOUBLINGS_MAX)
 
 
 def batch_limit_factor(records: Iterable[StuckRecord], sequence_number: int, digest: bytes) -> int:
-    """Return the longest limit of any operation of a batch as a multiple of `call_cpu_ms`, or 0 if one has none."""
-    return int(not any(one[:2] == (sequence_number, digest) and not one.is_dropped for one in records))
+    """Return a multiple of `call_cpu_ms` that no operation of a batch may need, or 0 if one has no limit. Those that
+    have finished before get a wide margin, as they cannot be reported (STUCK-2)."""
+    own = [one for one in records if one[:2] == (sequence_number, digest)]
+    if any(not one.round and not one.is_dropped for one in own):
+        return 0
+    return max((SLOWEST_PEER * _doubled(one.round) for one in own), default=1)
 
 
 def report(core: Core, record: StuckRecord) -> bool:
     """STUCK-1: record that this replica is stuck, if it may. Return whether it did."""
+    record = record._replace(round=int(core.tables.state_format >= features.STUCK_ROUNDS))
+    for previous in core.guard.attempts.stuck:
+        if previous.operation == record.operation:
+            record = record._replace(round=previous.round + 1, earlier=previous.certificate)
     return is_limited(core, *record.operation) and _keep(core, record)
 
 
@@ -55,13 +81,20 @@ def on_stuck(core: Core, opened: Opened) -> None:
     message = opened.message
     assert isinstance(message, Stuck)
     operation, poll = (message.sequence_number, message.digest, message.position), core.guard.poll
-    if poll is not None and poll.operation == operation:
+    is_question = message.stance is Stance.STUCK and message.replica != core.replica_id
+    if poll is None or poll.operation != operation:
+        if is_question:
+            answer(core, message.replica, *operation, message.round)
+    elif message.round == poll.round:
         poll.heard[message.stance][message.replica] = opened.frame
-    elif message.stance is Stance.STUCK and message.replica != core.replica_id:
-        answer(core, message.replica, *operation)
+    elif message.round > poll.round:
+        poll.rounds[message.replica] = max(message.round, poll.rounds.get(message.replica, 0))
+    elif is_question:
+        core.send(message.replica, Stuck(*operation, Stance.STUCK, core.replica_id, poll.round))
+        answer(core, message.replica, *operation, message.round)
 
 
-def answer(core: Core, peer: int, sequence_number: int, digest: bytes, position: int) -> None:
+def answer(core: Core, peer: int, sequence_number: int, digest: bytes, position: int, asked_round: int = 0) -> None:
     """STUCK-5: tell a waiting peer what this replica knows about an operation.
 
     Below the stable checkpoint its record may be gone, so it says nothing, and the peer fetches the state.
@@ -70,13 +103,13 @@ def answer(core: Core, peer: int, sequence_number: int, digest: bytes, position:
         return
     records = {record.position: record for record in _records_of(core, sequence_number, digest)}
     has_passed = sequence_number <= core.last_executed or position < max(records, default=position)
-    if position in records:
-        for frame in records[position].certificate:
+    if (record := records.get(position)) is not None and record.round >= asked_round:
+        for frame in record.certificate or record.earlier:
             vote = decode(decode_envelope(frame).payload)
             if isinstance(vote, Stuck) and vote.replica != peer:
                 core.forward(peer, vote, frame)
     elif has_passed and not covers(core.guard.attempts.is_skipped(sequence_number, digest), position):
-        core.send(peer, Stuck(sequence_number, digest, position, Stance.RUN, core.replica_id))
+        core.send(peer, Stuck(sequence_number, digest, position, Stance.RUN, core.replica_id, asked_round))
 
 
 def settle(core: Core) -> bool:
@@ -88,10 +121,12 @@ def settle(core: Core) -> bool:
     if record is None:
         guard.poll = None
         return False
-    if guard.poll is None or guard.poll.operation != record.operation:
-        cost = core.settings.call_cpu_ms * MILLISECOND + guard.restart_time
+    if guard.poll is not None and guard.poll.operation == record.operation:
+        record = catch_up(core, guard.poll, record)
+    if guard.poll is None or (guard.poll.operation, guard.poll.round) != (record.operation, record.round):
+        cost = core.settings.call_cpu_ms * MILLISECOND * _doubled(max(record.round - 1, 0)) + guard.restart_time
         patience = SLOWEST_PEER * cost + core.settings.view_change_timeout_max_ms * MILLISECOND
-        guard.poll = Poll(record.operation, core.now + patience)
+        guard.poll = Poll(record.operation, core.now + patience, record.round)
     poll = guard.poll
     if not keeps_penalties(core):
         _charge(core, record)
@@ -102,8 +137,19 @@ def settle(core: Core) -> bool:
     if core.now >= poll.resend_at:
         poll.resend_at = core.now + core.status_interval
         for stance in dict.fromkeys((record.stance, Stance.STUCK)):
-            poll.heard[stance][core.replica_id] = core.broadcast(Stuck(*record.operation, stance, core.replica_id))
+            message = Stuck(*record.operation, stance, core.replica_id, record.round)
+            poll.heard[stance][core.replica_id] = core.broadcast(message)
     return conclude(core, poll, record)
+
+
+def catch_up(core: Core, poll: Poll, record: StuckRecord) -> StuckRecord:
+    """STUCK-7: return the record after moving on to a later round, if there is one. One of the f + 1 who have reached it
+    is correct, so no earlier round can end in a drop."""
+    rounds = sorted(poll.rounds.values(), reverse=True)[core.quorums.weak - 1 :]
+    if not rounds or rounds[0] <= record.round:
+        return record
+    later = record._replace(stance=Stance.STUCK, round=rounds[0], earlier=())
+    return later if _keep(core, later) else record
 
 
 def choose_vote(core: Core, poll: Poll) -> Stance | None:

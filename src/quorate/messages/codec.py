@@ -14,7 +14,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from quorate.errors import MalformedMessage
-from quorate.messages.protocol import WINDOW_MAX, Batch, Message
+from quorate.messages.protocol import WINDOW_MAX, Batch, Message, Stuck
 
 ATTACHMENTS_MAX: Final = WINDOW_MAX
 
@@ -36,6 +36,8 @@ _ERRORS: Final = (msgspec.DecodeError, RecursionError, UnicodeDecodeError)
 
 def encode(message: Message) -> bytes:
     """Encode a message. Its authentication covers these bytes."""
+    if type(message) is Stuck and not message.round:  # as release 0.5 reads it
+        return _encoder.encode((Stuck.__struct_config__.tag, *msgspec.structs.astuple(message)[:-1]))
     return _encoder.encode(message)
 
 

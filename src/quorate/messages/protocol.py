@@ -298,6 +298,8 @@ class Stuck(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, ta
     position: Annotated[int, Meta(ge=FIRST_TIMER, lt=2**32)]
     stance: Stance
     replica: ReplicaId
+    round: Annotated[int, Meta(ge=0, lt=2**32)] = 0
+    """From 1 on. Before state format 6 there is only one vote, and the field is not sent."""
 
 
 FromReplica = (

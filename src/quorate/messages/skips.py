@@ -40,6 +40,10 @@ class StuckRecord(NamedTuple):
     """This replica's stance, or the outcome once there is a certificate."""
     certificate: tuple[bytes, ...] = ()
     """The frames of a quorum of equal votes."""
+    round: int = 0
+    """The number of the vote, from 1 on. It is 0 before state format 6, where there is only one."""
+    earlier: tuple[bytes, ...] = ()
+    """The certificate of the previous round, for peers that still wait for it."""
 
     @property
     def is_final(self) -> bool:

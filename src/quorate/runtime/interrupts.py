@@ -125,14 +125,15 @@ class Interrupts:
         if lasted < _SHORTEST_SECONDS:
             return None
         cause = "the replica is stopping" if self.is_stopping and lasted >= LOOK_SECONDS / 2 else None
-        is_late = now.cpu - sample.cpu >= self._limit
+        used = now.cpu - sample.cpu
+        is_late = used >= self._limit
         if not (isinstance(call, Call) and call.method == "query"):
-            return self._interrupt_batch(call, now.position, cause, is_late)
+            return self._interrupt_batch(call, now.position, cause, used)
         if is_late or cause is not None:
             self._service.interrupted = call
         return self._too_long if is_late else cause
 
-    def _interrupt_batch(self, call: Call | Present, position: int, cause: str | None, is_late: bool) -> str | None:
+    def _interrupt_batch(self, call: Call | Present, position: int, cause: str | None, used: float) -> str | None:
         guard, batch = self._core.guard, self._attempts.present
         if batch is None or position == NOWHERE or guard.is_skipping or position in guard.dropped:
             return None  # a rollback repeats earlier batches, or this is neither an operation nor a tick
@@ -141,6 +142,7 @@ class Interrupts:
         with suppress(ConfigurationError):  # the core reports a damaged list
             if covers(self._attempts.is_skipped(*batch), position):
                 cause = "an operator had it skipped while it ran"
+        is_late = used >= self._limit * stuck.limit_factor(self._core, *batch, position)
         is_stuck = cause is None and is_late and stuck.is_limited(self._core, *batch, position)
         cause = self._too_long if is_stuck else cause
         if cause is None or self._service.present is not call or guard.position != position:

@@ -28,7 +28,7 @@ def stepper():
         stuck.settle(core)
         for peer, said in enumerate(heard, 1):
             if said is not None:
-                frame = group.authenticators[peer].seal(Stuck(*operation, said, peer))
+                frame = group.authenticators[peer].seal(Stuck(*operation, said, peer, record.round))
                 stuck.on_stuck(core, core.auth.open(frame))
         core.now = core.guard.poll.deadline if is_late else core.now
         has_ended = stuck.settle(core)

@@ -76,15 +76,17 @@ class MemoryAttempts(NoAttempts):
         dropped = tuple(one.position for one in self.stuck if one.is_dropped and one[:2] == (sequence_number, digest))
         return merged(self._skips.get(sequence_number, False), dropped)
 
-    def exceed_limit(self, core: Core) -> None:
-        """Interrupt the running operation as the runtime would, unless it has no limit."""
-        if self.present is not None and stuck.is_limited(core, *self.present, self.position[0]):
+    def exceed_limit(self, core: Core, cost: int = 2) -> None:
+        """Interrupt the running operation as the runtime would, unless its limit has grown to *cost* times the first."""
+        if self.present is None or stuck.limit_factor(core, *self.present, self.position[0]) >= cost:
+            return
+        if stuck.is_limited(core, *self.present, self.position[0]):
             core.guard.interruption = Interruption(self.present[0], self.position[0], "it is too slow", True)
             raise OwnTrouble("it is too slow")
 
 
 class StuckCalls:
-    """Makes some operations of a world too slow. They finish when they run without a limit."""
+    """Makes some operations of a world too slow. They finish once their limit has doubled a few times."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -123,7 +125,7 @@ class StuckCalls:
         lie = partial(self._lie, node, (*attempts.present, attempts.position[0]))
         for delay in (0, 1000, 10_000, 100_000):
             self._world.schedule(self._world.now + delay, lie)
-        attempts.exceed_limit(core)
+        attempts.exceed_limit(core, self._random.choice((2, 2, 4, 8)))
 
     def _lie(self, victim: ReplicaNode, operation: tuple[int, bytes, int]) -> None:
         configuration = self._world.configuration_of(victim.address)
@@ -131,7 +133,9 @@ class StuckCalls:
             own = liar.authenticator.replica_id
             is_peer = self._world.configuration_of(liar.address).number == configuration.number
             if not liar.is_correct and victim.is_correct and is_peer and own < configuration.replica_count:
-                message = Stuck(*operation, self._random.choice(list(Stance)), own)
+                message = Stuck(
+                    *operation, self._random.choice(list(Stance)), own, self._random.choice((0, 1, 1, 1, 2, 3))
+                )
                 victim.arrive(liar.authenticator.seal(message), Link(own))
 
     def _records(self) -> list[StuckRecord]:
@@ -143,6 +147,7 @@ class StuckCalls:
         records = self._records()
         for operation in dict.fromkeys(one.operation for one in records if not one.is_final):
             votes = [one for one in records if one.operation == operation]
+            votes = [one for one in votes if one.round == max(vote.round for vote in votes)]
             if {Stance.DROP, Stance.RUN} <= {one.stance for one in votes} and not any(one.is_final for one in votes):
                 number, _, position = operation
                 self._skips[number] = merged(self._skips.get(number, False), (position,))
