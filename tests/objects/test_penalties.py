@@ -1,10 +1,12 @@
 """A key that repeats dropped calls loses their methods for a while."""
 
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 
 import quorate
+from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects import penalties
@@ -97,7 +99,7 @@ def test_a_refusal_uses_up_no_idempotency_key_and_only_an_administrator_lifts_it
 @pytest.mark.parametrize(("administrator", "error"), [(OFFENDER, "CallAborted"), (OTHER, None)])
 def test_an_organisation_cannot_lift_its_own_penalty(administrator, error):
     cluster = Cluster()
-    cluster.service.authority.is_multi_party, cluster.service.authority.owner_of = True, bytes.decode
+    cluster.service.authority = Authority(True, lambda key: SimpleNamespace(owner=key.decode()))
     cluster.drop(), cluster.drop()
     assert cluster.error_of(penalties.RESUME.name, client=administrator, is_administrator=True) is None
     assert cluster.error_of("make") == error

@@ -112,7 +112,7 @@ def has_to_wait(core: Core, sequence_number: int) -> bool:
 
 def hash_some(core: Core) -> bool:
     """Hash part of the pending checkpoint. Return whether it is finished."""
-    if core.checkpoints.hashing is None or guard.checkpoint_has_to_rest(core) or core.guard.restart_cause is not None:
+    if core.checkpoints.hashing is None or guard.checkpoint_has_to_rest(core) or core.guard.must_restart():
         return False
     sequence_number = core.checkpoints.hashing[0]
     if not is_taken(core):

@@ -114,7 +114,7 @@ def go_back(core: Core) -> None:
 
     If the service fails to do so, its state counts as damaged and is fetched from other replicas (GUARD-6).
     """
-    if core.guard.restart_cause is not None:
+    if core.guard.must_restart():
         return
     first, tables = checkpoints.newest(core)
     core.awaits.invalidate()
@@ -152,7 +152,7 @@ def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
     None means that the batch is blocked (GUARD-4), that the service failed for a reason local to this replica
     (GUARD-2), or that the results differ from those before a restart (DISK-7).
     """
-    if core.diverged_at is not None or core.guard.restart_cause is not None:
+    if core.diverged_at is not None or core.guard.must_restart():
         return None
     if not guard.may_execute(core, sequence_number, batch.digest):
         return None

@@ -168,13 +168,19 @@ class Interruption(NamedTuple):
 class Poll:
     """The running vote on the operation that blocks this replica, which votes RUN at *deadline* (STUCK-3)."""
 
-    def __init__(self, operation: tuple[int, bytes, int], deadline: int, round_number: int = 0) -> None:
+    def __init__(
+        self,
+        operation: tuple[int, bytes, int],
+        deadline: int,
+        round_number: int = 0,
+        rounds: dict[int, int] | None = None,
+    ) -> None:
         self.operation: Final = operation
         self.round: Final = round_number
         self.deadline: Final = deadline
         self.heard: Final[dict[Stance, dict[int, bytes]]] = {stance: {} for stance in Stance}
         """The signed frames, by stance and sender."""
-        self.rounds: dict[int, int] = {}
+        self.rounds: Final = rounds or {}
         """The highest round that each peer has named."""
         self.resend_at = 0
 
@@ -206,6 +212,10 @@ class Guard:
         """The checkpoint that the service still has to freeze. Nothing is executed until it does."""
         self.tick_rests_until = 0
         """Earliest time at which the primary orders another tick after one raised and left its deadline overdue."""
+
+    def must_restart(self) -> bool:
+        """Whether the service must run no more in this process (GUARD-8)."""
+        return self.restart_cause is not None
 
     @property
     def position(self) -> int:

@@ -147,7 +147,7 @@ def learn(core: Core) -> None:
     learning, before = core.succession.learning, core.last_executed
     checkpoints.hash_some(core)
     execution.execute_ready(core)
-    if core.guard.restart_cause is not None:
+    if core.guard.must_restart():
         return
     fetch_checkpoint(core)
     is_due = core.now >= core.timers.status_due

@@ -138,7 +138,7 @@ def look(core: Core, operation: bytes, context: Context) -> Answer | None:
     Return None if the operation must be ordered instead. That includes a query that raises, so that the client gets the
     usual error result.
     """
-    if core.guard.restart_cause is not None or core.now < core.reads.declined_until.get(context.client, 0):
+    if core.guard.must_restart() or core.now < core.reads.declined_until.get(context.client, 0):
         return None
     running = core.guard.attempts.position
     try:

@@ -32,7 +32,7 @@ def settle(core: Core) -> None:
     execution.execute_ready(core)
     if checkpoints.hash_some(core):
         execution.execute_ready(core)
-    if core.guard.restart_cause is not None:
+    if core.guard.must_restart():
         return
     state_transfer.settle(core)
     ask_or_finish(core)

@@ -145,7 +145,7 @@ class Replica:
         core = self._core
         core.now, core.wall = now, wall
         handler = DISPATCH[core.mode].get(type(opened.message))
-        if handler is None or core.guard.restart_cause is not None:
+        if handler is None or core.guard.must_restart():
             return
         reason = admission.accept_frame(opened)
         if reason is None:
@@ -164,7 +164,7 @@ class Replica:
         """Run all enabled rules, and return the effects to perform, in order. Also call this at `next_deadline`."""
         core = self._core
         core.now, core.wall = now, wall
-        if core.guard.restart_cause is None:
+        if not core.guard.must_restart():
             take_turn(core)
         if core.guard.restart_cause is not None and core.mode is not Mode.ENDED:
             normal_case.release_commits(core)
@@ -318,7 +318,7 @@ def take_part(core: Core) -> None:
     conclude(core)
     while stuck.settle(core):
         conclude(core)
-    if core.guard.restart_cause is not None:
+    if core.guard.must_restart():
         return
     timers.restate(core)
     reason = timers.expired(core)
@@ -333,7 +333,7 @@ def take_part(core: Core) -> None:
         conclude(core)
     if hand_over.after_crash(core):
         conclude(core)
-    if core.guard.restart_cause is not None:
+    if core.guard.must_restart():
         return
     large_requests.settle(core)
     scrub.settle(core)
@@ -343,7 +343,7 @@ def take_part(core: Core) -> None:
     retransmission.settle(core)
     timers.restate(core)
     slow_primary.end_turn(core)
-    if core.guard.restart_cause is None:
+    if not core.guard.must_restart():
         reconfiguration.settle(core)
 
 
@@ -360,7 +360,7 @@ def conclude(core: Core) -> None:
                 normal_case.advance(core, slot)
         executed = core.last_executed
         execution.execute_ready(core)
-        if core.guard.restart_cause is not None:
+        if core.guard.must_restart():
             return
         if core.waiting.has_ready:
             normal_case.propose(core)
@@ -397,5 +397,5 @@ def order_tick(core: Core) -> bool:
 
 def may_order_tick(core: Core) -> bool:
     """Whether an empty batch may be proposed: this is the primary, and all its proposals are executed."""
-    is_idle = core.next_sequence_number == core.last_executed + 1 and core.guard.restart_cause is None
+    is_idle = core.next_sequence_number == core.last_executed + 1 and not core.guard.must_restart()
     return is_idle and core.is_primary and normal_case.has_room(core)

@@ -118,7 +118,7 @@ def begin(core: Core) -> Transfer | None:
         base = core.transfer.base
     else:
         undo_tentative(core)
-        if core.guard.restart_cause is not None:
+        if core.guard.must_restart():
             return None
         try:
             if core.hooks.stored_tree is None:  # a store compares with what it has on disk

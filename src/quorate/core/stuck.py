@@ -121,12 +121,12 @@ def settle(core: Core) -> bool:
     if record is None:
         guard.poll = None
         return False
-    if guard.poll is not None and guard.poll.operation == record.operation:
-        record = catch_up(core, guard.poll, record)
+    rounds = guard.poll.rounds if guard.poll is not None and guard.poll.operation == record.operation else {}
+    record = catch_up(core, rounds, record)
     if guard.poll is None or (guard.poll.operation, guard.poll.round) != (record.operation, record.round):
         cost = core.settings.call_cpu_ms * MILLISECOND * _doubled(max(record.round - 1, 0)) + guard.restart_time
         patience = SLOWEST_PEER * cost + core.settings.view_change_timeout_max_ms * MILLISECOND
-        guard.poll = Poll(record.operation, core.now + patience, record.round)
+        guard.poll = Poll(record.operation, core.now + patience, record.round, rounds)
     poll = guard.poll
     if not keeps_penalties(core):
         _charge(core, record)
@@ -142,10 +142,10 @@ def settle(core: Core) -> bool:
     return conclude(core, poll, record)
 
 
-def catch_up(core: Core, poll: Poll, record: StuckRecord) -> StuckRecord:
-    """STUCK-7: return the record after moving on to a later round, if there is one. One of the f + 1 who have reached it
-    is correct, so no earlier round can end in a drop."""
-    rounds = sorted(poll.rounds.values(), reverse=True)[core.quorums.weak - 1 :]
+def catch_up(core: Core, of_peers: dict[int, int], record: StuckRecord) -> StuckRecord:
+    """STUCK-7: return the record after moving on to a later round, if there is one. One of the f + 1 who have reached
+    it is correct, so no earlier round can end in a drop."""
+    rounds = sorted(of_peers.values(), reverse=True)[core.quorums.weak - 1 :]
     if not rounds or rounds[0] <= record.round:
         return record
     later = record._replace(stance=Stance.STUCK, round=rounds[0], earlier=())

@@ -83,8 +83,8 @@ def refuse_if_suspended(rows: Rows, client: bytes, title: str) -> None:
     """Raise CallAborted if a method is suspended for a client."""
     if (penalty := read(rows).get(client)) is not None and title in penalty.suspended:
         raise CallAborted(
-            f"{title} is suspended for this key until {show_end(rows, penalty.suspended[title])}, as {penalty.drops} of "
-            "its calls were dropped. Correct the method and run `quorate upgrade`, or run `quorate objects resume`"
+            f"{title} is suspended for this key until {show_end(rows, penalty.suspended[title])}, as {penalty.drops} "
+            "of its calls were dropped. Correct it and run `quorate upgrade`, or run `quorate objects resume`"
         )
 
 

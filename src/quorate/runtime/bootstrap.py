@@ -141,7 +141,7 @@ async def _stop(assembly: Assembly, restart: Restart | None) -> None:
         assembly.telemetry.say(logging.WARNING, "restarting", {"why": restart.cause})
         assembly.hand_over(restart)
         return
-    if assembly.found.keeper is not None and assembly.replica.core.guard.restart_cause is None:
+    if assembly.found.keeper is not None and not assembly.replica.core.guard.must_restart():
         await assembly.recorder.save(assembly.telemetry)
     assembly.telemetry.say(logging.INFO, "stopped")
 

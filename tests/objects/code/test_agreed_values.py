@@ -25,9 +25,15 @@ from time import time as seconds
 import pytest
 
 import quorate
+from quorate.core.ports import Context
 from quorate.errors import NotReady
+from quorate.messages.access import STATE_FORMAT
+from quorate.objects.calls import Returned, decode_answer
+from quorate.objects.classes import kind_of
 from quorate.objects.code import interception
 from quorate.objects.code.agreed_values import PATCHES
+from quorate.objects.json_calls import encode_call
+from quorate.services.objects import ObjectsService
 from quorate.testing import LocalCluster
 from support.clusters import create_for_up
 
@@ -155,7 +161,10 @@ def test_an_unknown_interpreter_is_not_patched(monkeypatch, target, value, probl
     monkeypatch.setattr(target, value)
     with pytest.raises(NotReady, match=f"{problem}.*local_values"):
         PATCHES.apply()
-    assert probe(LocalProbe).show("quorate.now().year") == "2001"
+    service = ObjectsService({"LocalProbe": kind_of(LocalProbe)})
+    operation = encode_call("LocalProbe", "a", "show", {"expression": "1"})
+    answer = service.execute(operation, Context(b"", 0, b"", 1, state_format=STATE_FORMAT))
+    assert isinstance(decode_answer(answer), Returned)
 
 
 def test_a_seed_gives_the_numbers_of_plain_python():

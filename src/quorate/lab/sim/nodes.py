@@ -189,7 +189,6 @@ class ReplicaNode:
 
         def restart() -> None:
             if self.behaviour is ended:
-                self.behaviour = None
                 self._inbox.clear()
                 self._world.count("process replaced")
                 self.start()

@@ -77,7 +77,7 @@ class MemoryAttempts(NoAttempts):
         return merged(self._skips.get(sequence_number, False), dropped)
 
     def exceed_limit(self, core: Core, cost: int = 2) -> None:
-        """Interrupt the running operation as the runtime would, unless its limit has grown to *cost* times the first."""
+        """Interrupt the running operation as the runtime would, unless its limit has grown *cost* times."""
         if self.present is None or stuck.limit_factor(core, *self.present, self.position[0]) >= cost:
             return
         if stuck.is_limited(core, *self.present, self.position[0]):

@@ -134,8 +134,8 @@ def _refuse(*_: object, **__: object) -> NoReturn:
 
 
 def _urandom(_: Function, size: int, /) -> bytes:
-    """A library's `uuid4` is agreed, as tracers make their ids with it. Refusing it would fail the call only at replicas
-    that have the tracer turned on. Other entropy may be meant for a key, and must never be predictable."""
+    """A library's `uuid4` is agreed, as tracers make their ids with it. Refusing it would fail the call only at
+    replicas that have the tracer turned on. Other entropy may be for a key, which must never be predictable."""
     if next(_calling_frames()).f_code is not uuid.uuid4.__code__ or not _host().is_library(_calling_package()):
         _refuse()
     return _generator().randbytes(size)

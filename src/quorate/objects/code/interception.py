@@ -33,7 +33,7 @@ class _PyMethodDef(ctypes.Structure):
 
 
 def check_interpreter() -> None:
-    """Raise NotReady unless the patches are safe in this interpreter. That is local to a replica, and never a result."""
+    """Raise NotReady unless the patches are safe in this interpreter. That is never a call's result."""
     if (problem := _why_unsafe()) is not None:
         raise NotReady(
             f"clocks and `random` cannot give agreed values in methods, as {problem}. Use a standard build of CPython "
@@ -53,7 +53,8 @@ def _why_unsafe() -> str | None:
 
 def _has_known_layout() -> bool:
     """Whether both kinds of function consist of exactly the pointers that `FunctionPatch` exchanges."""
-    builtin, method = [].append, MethodType(check_interpreter, Function)
+    builtin: Any = bytearray().append
+    method = MethodType(check_interpreter, builtin)
     if [type(one).__basicsize__ - _HEADER_BYTES for one in (builtin, method)] != [
         5 * _POINTER_BYTES,
         4 * _POINTER_BYTES,
@@ -67,7 +68,7 @@ def _has_known_layout() -> bool:
     of_builtin, of_method = ((ctypes.c_void_p * 2).from_address(id(one) + _HEADER_BYTES) for one in (builtin, method))
     if [of_builtin[1], *of_method] != [id(builtin.__self__), id(method.__func__), id(method.__self__)]:
         return False
-    return bool(_PyMethodDef.from_address(of_builtin[0]).name == b"append")
+    return bool(_PyMethodDef.from_address(of_builtin[0] or 0).name == b"append")
 
 
 class FunctionPatch:
