@@ -14,6 +14,7 @@ from pathlib import Path
 from random import Random
 from typing import Final, cast
 
+from quorate import native
 from quorate.address import Address
 from quorate.admin.members import change_members, change_settings
 from quorate.admin.watching import Options
@@ -87,7 +88,8 @@ class LocalMachines:
         self._cwd = None if classes is None else classes.folder
         self._random = Random(f"log levels {seed}")
         self._clients = [ReconnectingClient(cluster.path / name) for name in CLIENTS]
-        self.endless_calls: Final = EndlessCalls(cluster.path / GATEWAYS[0])  # classes run without gateways
+        has_watchdogs = native.is_used and not in_python and cluster.configuration.settings.durability != "memory"
+        self.endless_calls: Final = EndlessCalls(cluster.client(), seed, ends_c_code=has_watchdogs)
         self._children = Children()
         self._replicas: dict[int, Child] = {}
         self._gateways: dict[int, Child] = {}

@@ -55,15 +55,8 @@ def _has_known_layout() -> bool:
     """Whether both kinds of function consist of exactly the pointers that `FunctionPatch` exchanges."""
     builtin: Any = bytearray().append
     method = MethodType(check_interpreter, builtin)
-    if [type(one).__basicsize__ - _HEADER_BYTES for one in (builtin, method)] != [
-        5 * _POINTER_BYTES,
-        4 * _POINTER_BYTES,
-    ]:
-        return False
-    if [type(one).__weakrefoffset__ - _HEADER_BYTES for one in (builtin, method)] != [
-        3 * _POINTER_BYTES,
-        2 * _POINTER_BYTES,
-    ]:
+    offsets = [at for one in (builtin, method) for at in (type(one).__basicsize__, type(one).__weakrefoffset__)]
+    if offsets != [_HEADER_BYTES + pointers * _POINTER_BYTES for pointers in (5, 3, 4, 2)]:
         return False
     of_builtin, of_method = ((ctypes.c_void_p * 2).from_address(id(one) + _HEADER_BYTES) for one in (builtin, method))
     if [of_builtin[1], *of_method] != [id(builtin.__self__), id(method.__func__), id(method.__self__)]:
