@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The places in `Executing.watchdog_cells`.
 const HEARTBEAT: usize = 0;
 const LIMIT_FACTOR: usize = 1;
-const STOP_SIGNALS: [c_int; 2] = [libc::SIGINT, libc::SIGTERM];
+const SIGNALS_TO_STOP: [c_int; 2] = [libc::SIGINT, libc::SIGTERM];
 
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 static PYTHONS_HANDLER: AtomicUsize = AtomicUsize::new(0);
@@ -79,7 +79,7 @@ fn observe_stop_signals() {
         unsafe { std::mem::transmute::<usize, extern "C" fn(c_int)>(PYTHONS_HANDLER.load(Relaxed))(number) }
     }
     let own = on_stop as extern "C" fn(c_int) as usize;
-    for number in STOP_SIGNALS {
+    for number in SIGNALS_TO_STOP {
         // SAFETY: the kernel fills in the action, which is installed again with only its handler changed.
         unsafe {
             let mut action: libc::sigaction = std::mem::zeroed();
@@ -97,7 +97,7 @@ fn replace_process(arguments: &[*const c_char], variables: &[*const c_char]) -> 
     // SAFETY: both lists end with a null pointer, and their strings outlive this call.
     unsafe {
         let mut blocked: libc::sigset_t = std::mem::zeroed();
-        for number in STOP_SIGNALS {
+        for number in SIGNALS_TO_STOP {
             libc::sigaddset(&mut blocked, number);
         }
         libc::pthread_sigmask(libc::SIG_BLOCK, &blocked, std::ptr::null_mut());

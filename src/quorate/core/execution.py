@@ -142,7 +142,8 @@ def repeat_since(core: Core, first: int) -> None:
         require(batch is not None, "what was executed since the newest checkpoint is held")
         assert batch is not None
         executions = run_batch(core, sequence_number, batch)
-        core.replay.compare(sequence_number, core.tables.seed, executions)
+        if core.tables.state_format >= features.NET_CHANGES:  # before, a service's cache changed the checksum
+            core.replay.compare(sequence_number, core.tables.seed, executions)
         batch.decoded = None
 
 

@@ -183,6 +183,10 @@ class Replica:
         for client, left in ended.declined.items():
             core.reads.declined_until[client] = now + (left or reads.decline_time(core))
 
+    def declined_readers(self) -> dict[bytes, int]:
+        """Return `Restart.declined`, for a process that may end without that effect."""
+        return reads.declined_for(self.core)
+
     def greet(self, replica: int) -> None:
         """Handle a new link to a peer: announce the session keys that it needs to authenticate our messages (KEY-4),
         and start measuring the link (LINK-1)."""

@@ -41,11 +41,7 @@ def is_limited(core: Core, sequence_number: int, digest: bytes, position: int) -
     if is_member and (core.guard.attempts.is_replay(sequence_number) or sequence_number <= core.replay.until):
         return False
     records = _records_of(core, sequence_number, digest)
-    return all(one.position < position or (one.position == position and _has_next_round(one)) for one in records)
-
-
-def _has_next_round(record: StuckRecord) -> bool:
-    return record.round > 0 and record.is_final and record.stance is Stance.RUN
+    return all(one.position < position or (one.position == position and one.has_next_round) for one in records)
 
 
 def limit_factor(core: Core, sequence_number: int, digest: bytes, position: int) -> int:

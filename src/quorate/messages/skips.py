@@ -60,6 +60,11 @@ class StuckRecord(NamedTuple):
         """Whether a quorum has voted to drop the operation."""
         return self.is_final and self.stance is Stance.DROP
 
+    @property
+    def has_next_round(self) -> bool:
+        """Whether a quorum has voted to run the operation again, with a limit."""
+        return self.round > 0 and self.is_final and self.stance is Stance.RUN
+
     def describe(self) -> str:
         """Explain to an operator why the replica waits."""
         name = label(self.sequence_number, self.position)

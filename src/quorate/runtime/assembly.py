@@ -16,7 +16,6 @@ from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
 from quorate.compiled_replica import CompiledReplica, replica_for
 from quorate.contract.call_log import CallLog
-from quorate.core import reads
 from quorate.core.effects import Restart
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, ring_bytes
@@ -114,7 +113,6 @@ class Assembly:
         storage."""
         fittings = fittings or Fittings()
         clock, configuration, notes = fittings.clock, folder.configuration, take_notes()
-        began = microseconds_now()
         self.folder: Final = folder
         found = find(folder) if ended is None else go_on_with(ended.found, folder, ended.has_lost_votes)
         self.found: Found = found
@@ -129,7 +127,6 @@ class Assembly:
         self.service: Final = WatchedService(found.service, self.telemetry, attempts.words, calls)
         self.replica: Replica = self._replica(attempts, fittings.tracing, ended)
         self.results: Final = self._note_results(calls, notes)
-        attempts.resume(self.replica.core, was_overdue=notes is not None and notes.ended_at is None)
         self.recorder: Final = Recorder(folder, self.replica, found.service)
         self.switchboard: Final = switchboard_if_compiled()
         roster = self.roster = Roster(None if self.switchboard is None else self.switchboard.route)
@@ -151,23 +148,23 @@ class Assembly:
         self.inspector: Final = Inspector(parts, self._heard, self._monitors, self.throttle, self.recorder, self.proofs)
         self.node: Final = self._node(fittings, refusals)
         self.handler: Final = fittings.handler_of(self)
-        self._resume(notes, began, clock)
+        self._resume(notes, clock)
 
-    def _resume(self, notes: RestartNotes | None, began: int, clock: Clock) -> None:
-        """Continue the waits of the previous process, and charge a query that it has died in (RO-10)."""
-        notes = notes or RestartNotes(Restart("", None, {}), began, {})
-        if notes.ended_at is None:
+    def _resume(self, notes: RestartNotes, clock: Clock) -> None:
+        """Report the call that has ended the previous process, and continue that process's waits."""
+        self.attempts.resume(self.replica.core, was_overdue=notes.was_overdue)
+        if notes.was_overdue:
             self.telemetry.say(logging.WARNING, "restarting", {"why": notes.restart.cause})
-        if self.attempts.fatal_reader is not None:
-            notes.restart.declined[self.attempts.fatal_reader] = 0
-        self.replica.resume(notes.restart, clock.now(), microseconds_now() - (notes.ended_at or began))
+            if self.attempts.fatal_reader is not None:
+                notes.restart.declined[self.attempts.fatal_reader] = 0
+        self.replica.resume(notes.restart, clock.now(), microseconds_now() - notes.ended_at)
         self.throttle.accounts.resume_probations(notes.probations)
 
     def environment_of_watchdog(self) -> dict[str, str] | None:
         """Return the environment with which the native watchdog replaces the process, or None if the state would be
         lost."""
-        restart = Restart("a call ignored its interrupt", None, reads.declined_for(self.replica.core))
-        notes = RestartNotes(restart, None, self.throttle.accounts.probations())
+        restart = Restart("a call ignored its interrupt", None, self.replica.declined_readers())
+        notes = RestartNotes(restart, 0, self.throttle.accounts.probations(), was_overdue=True)
         return None if self.found.keeper is None else os.environ | notes.variable()
 
     def hand_over(self, restart: Restart | None = None) -> None:
@@ -241,13 +238,11 @@ class Assembly:
             sources, quorums_of(configuration.replica_count), clock, self.telemetry, configuration.service
         )
 
-    def _note_results(self, calls: CallLog | None, notes: RestartNotes | None) -> ResultsFile | None:
+    def _note_results(self, calls: CallLog | None, notes: RestartNotes) -> ResultsFile | None:
         """Keep a checksum of each batch, to compare with a replay (DISK-7) and with other replicas."""
         window = self.folder.configuration.settings.window
         stored = self.service.hooks.stored_checksums
-        ring = bytearray(
-            ring_bytes(window) if notes is None or notes.checksums is None else read_passed(notes.checksums)
-        )
+        ring = bytearray(ring_bytes(window) if notes.checksums is None else read_passed(notes.checksums))
         results, replay = None, Replay(memoryview(ring), stored=stored)
         if self.found.conditions is not None:
             results = ResultsFile(storage_of(self.folder), window, self.found.conditions.periods, stored)

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import logging
 import os
+from contextlib import suppress
 from typing import Final
 
 import msgspec
@@ -20,6 +21,7 @@ from quorate.core.replica import Replica
 from quorate.host import system
 from quorate.messages.records import Forget, Record
 from quorate.messages.tree import Path
+from quorate.net.alarm import microseconds_now
 from quorate.runtime.disk.changed_leaves import SearchedLeaves
 from quorate.services.emptying import emptied
 from quorate.services.objects import ObjectsService
@@ -36,24 +38,26 @@ class RestartNotes(msgspec.Struct):
     the monotonic clock."""
 
     restart: Restart
-    ended_at: int | None
-    """None if the native watchdog has ended it."""
+    ended_at: int
     probations: dict[bytes, int]
     """See `runtime.accounts`."""
     checksums: int | None = None
     """For a diskless replica, the descriptor of a file with its checksums (DISK-7)."""
+    was_overdue: bool = False
+    """Whether the native watchdog has ended it, at an unknown time."""
 
     def variable(self) -> dict[str, str]:
         """Return the environment variable for the next process."""
         return {NOTES: msgspec.json.encode(self).decode()}
 
 
-def take_notes() -> RestartNotes | None:
-    """Return the previous process's notes once, or None. Those of another release may be unreadable."""
-    try:
-        return msgspec.json.decode(os.environ.pop(NOTES, ""), type=RestartNotes)
-    except msgspec.DecodeError:
-        return None
+def take_notes() -> RestartNotes:
+    """Return the previous process's notes once, or empty ones. Those of another release may be unreadable."""
+    notes = RestartNotes(Restart("", None, {}), 0, {})
+    with suppress(msgspec.DecodeError):
+        notes = msgspec.json.decode(os.environ.pop(NOTES, ""), type=RestartNotes)
+    notes.ended_at = notes.ended_at or microseconds_now()
+    return notes
 
 
 def pass_on(data: bytes | memoryview) -> int:

@@ -152,7 +152,10 @@ class ReplicaNode:
         self._paused_until = 0
         self._held: Held | None = None
         """Effects waiting for the disk. The process is blocked meanwhile."""
-        self._performers: dict[type, Callable[[Any], None]] = {
+        self._performers = self._performers_by_type()
+
+    def _performers_by_type(self) -> dict[type, Callable[[Any], None]]:
+        return {
             Broadcast: self._broadcast,
             Send: self._send,
             SendReply: self._send_reply,

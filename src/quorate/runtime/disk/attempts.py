@@ -185,6 +185,8 @@ class Executing:
         except (OSError, ConfigurationError):
             return False
         self.stuck = records
+        if records and records[-1].has_next_round:  # one more try, so that a replica that was down can join the vote
+            self._has_died = False
         return True
 
     def begin(self, sequence_number: int, digest: bytes) -> None:
