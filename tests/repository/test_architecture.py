@@ -114,7 +114,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "lab.chaos": {
         *("client", "config", "core", "errors", "folders", "lab.attack", "lab.sim", "local", "objects", "runtime"),
-        *("admin", "batteries", "lab.relay", "messages", "service_import", "services", "storage", "store"),
+        *("admin", "batteries", "lab.relay", "messages", "native", "service_import", "services", "storage", "store"),
     },
     # Outermost: nothing but the command line imports them.
     "gateways": set(),
