@@ -10,6 +10,7 @@ from random import Random
 from typing import Final, cast
 
 from quorate.core.ports import Context
+from quorate.errors import NotReady
 from quorate.services.table import TableService
 from quorate.state import Shape
 
@@ -24,18 +25,22 @@ PILE_MAX: Final = 14 * len(PIECE)
 _VERBS: Final = ("count", "count", "half", "text", "large", "store", "nest", "memory", "checkpoint", "later")
 
 
+class Shortage(NotReady):
+    """A failure that passes. A MemoryError would replace the process, and come at the first attempt of each."""
+
+
 class Defect(Exception):
     """The error that the service raises."""
 
 
 class RaisingService(TableService):
-    """A service that raises, returns non-bytes results, runs out of memory, and sometimes fails to checkpoint."""
+    """A service that raises, returns non-bytes results, lacks resources, and sometimes fails to checkpoint."""
 
     shape = Shape(bits=2, levels=2)
     may_raise = True
     """Tells the simulator's checker that exceptions from this service are not violations."""
     has_transient_faults = True
-    """Whether the service sometimes raises MemoryError or fails a checkpoint. Neither affects results."""
+    """Whether the service sometimes raises `Shortage` or fails a checkpoint. Neither affects results."""
 
     def __init__(self) -> None:
         self._tries = 0
@@ -49,10 +54,10 @@ class RaisingService(TableService):
         """Increment the key's counter, then fail in the way that the operation names."""
         verb, _, key = operation.partition(b" ")
         if verb == b"memory" and self.has_transient_faults:
-            # Run out of memory on this replica only, at attempts 1, 2, 4, 8... It rolls back and retries the batch.
+            # Fail on this replica only, at attempts 1, 2, 4, 8... It rolls back and retries the batch.
             self._tries += 1
             if self._tries.bit_count() == 1:
-                raise MemoryError
+                raise Shortage
         total = (self.table.get(key) or 0) + 1
         self.table.put(key, total)
         match verb:

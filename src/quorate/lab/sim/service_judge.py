@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from quorate.core.ports import Context, Service
 from quorate.lab.sim.checkers import Attempt, Details, Execution, Judge
+from quorate.lab.sim.defective_services import Shortage
 
 
 class Answered(NamedTuple):
@@ -173,7 +174,7 @@ def _run(service: Service, execution: Execution, context: Context) -> bytes | No
             if not execution.is_tick:
                 return service.execute(execution.operation, context)
             service.tick(context)
-        except MemoryError:
+        except (MemoryError, Shortage):
             continue
         except Exception:  # noqa: BLE001 - as at a replica
             return b"" if execution.is_tick else None
