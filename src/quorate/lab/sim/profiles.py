@@ -177,7 +177,7 @@ PROFILES: Final[dict[str, Profile]] = {
         rot=True,
     ),
     "defects": Profile(
-        "the service raises, answers what is no answer, and runs out of memory; f replicas lie",
+        "the service raises, answers what is no answer, and lacks resources; f replicas lie",
         ("room", "rough"),
         ("crash", "pause", "cut"),
         traitors=True,
