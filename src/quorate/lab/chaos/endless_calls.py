@@ -93,7 +93,10 @@ class EndlessCalls(BaseWorkload):
 
     async def call(self) -> None:
         """Make an endless call between two healthy ones, and check all three."""
-        before, endless, after = await self._outcomes("add", next(self._methods), "add")
+        if (method := next(self._methods)) == _READ:  # behind a write it would be ordered at once
+            before, endless, after = [(await self._outcomes(one))[0] for one in ("add", method, "add")]
+        else:
+            before, endless, after = await self._outcomes("add", method, "add")
         self.judge([endless], [before, after])
         await self._outcomes(RESUME.name)  # or the replicas would refuse the next one without running it
 
