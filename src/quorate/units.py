@@ -22,7 +22,7 @@ _TIME: Final = re.compile(
     r"""
     (?P<date> \d{4}-\d\d-\d\d | \d{8} | \d{4}-W\d\d-\d | \d{4}W\d{3} )
     (?:
-        \D
+        [^\d+]
         (?P<clock> \d\d (?: (?P<colon>:?) \d\d (?: (?P=colon) \d\d (?:[.,]\d+)? )? )? )
         [ ]? (?: (?P<utc> Z|UTC|GMT ) | (?P<offset> [+-]\d\d (?: :?[0-5]\d ){0,2} ) )?
     )?

@@ -29,8 +29,7 @@ def flip(path):
 
 
 def doctor_says(shop):
-    (finding,) = _try_backup(shop.folder, shop.keys).findings
-    return finding.urgency
+    return max(finding.urgency for finding in _try_backup(shop.folder, shop.keys).findings)
 
 
 @pytest.mark.parametrize("damage", [Path.unlink, cut, flip])
@@ -45,7 +44,18 @@ def test_a_folder_that_cannot_be_restored_gets_a_full_backup(shop, damage, index
     assert shop.back_up(code=8)["file"].endswith(".backup")
     shop.send(b"add 1")
     assert shop.back_up()["file"].endswith(".increment")
-    assert shop.restored_total("past") == 3
+    assert (doctor_says(shop), shop.restored_total("past")) == ("note", 3)
+    assert "newest batch can be restored" in shop.run("verify", code=1).stderr
+
+
+@pytest.mark.parametrize("finder", [doctor_says, lambda shop: shop.run("verify", code=1)], ids=["doctor", "verify"])
+def test_decay_that_another_command_has_found_is_a_gap(shop, finder):
+    (full,) = files_in(shop.folder)
+    made = full.stat().st_mtime_ns
+    flip(full)
+    os.utime(full, ns=(made, made))
+    finder(shop)
+    shop.back_up(code=8)
 
 
 def test_a_damaged_full_backup_is_a_gap_although_the_increments_lead_past_it(shop):
@@ -81,8 +91,8 @@ def test_files_of_another_cluster_are_a_note(shop):
     others = [Path(shutil.copy(path, path.with_name(f"0badc0de{path.name[8:]}"))) for path in files_in(shop.folder)]
     shop.back_up("--keep", "1")
     assert all(path.exists() for path in others)
-    assert "note: 2 files of another" in shop.run("verify").stdout
-    assert "note: 2 files of another" in shop.run("history").stderr
+    assert "note: 2 files of another," in shop.run("verify").stdout
+    assert "note: 2 files of another," in shop.run("history").stderr
     assert (doctor_says(shop), shop.restored_total("past")) == ("note", 1)
 
 

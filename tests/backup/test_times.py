@@ -29,9 +29,10 @@ def be_ahead(shop, by, writes=1):
 
 @pytest.mark.parametrize("resets", [True, False])
 @pytest.mark.parametrize("is_one_increment", [True, False])
-def test_a_time_that_the_clocks_once_skipped_is_the_later_one(shop, resets, is_one_increment):
+@pytest.mark.parametrize("error", [HOUR, 30 * SECOND])
+def test_a_time_that_the_clocks_once_skipped_is_the_later_one(shop, resets, is_one_increment, error):
     add(shop)
-    be_ahead(shop, HOUR)
+    be_ahead(shop, error)
     if not is_one_increment:
         shop.back_up()
     if resets:
@@ -47,12 +48,13 @@ def test_a_time_that_the_clocks_once_skipped_is_the_later_one(shop, resets, is_o
     assert shop.restored_total("listed", "--before", mistake["time"]) == 103
 
 
-def test_a_time_that_occurred_twice_is_refused_with_both_positions(shop, tmp_path):
-    twice = shop.group.wall + HOUR + 3 * SECOND
-    _, first, _ = be_ahead(shop, HOUR, writes=2)
+@pytest.mark.parametrize("error", [HOUR, 30 * SECOND])
+def test_a_time_that_occurred_twice_is_refused_with_both_positions(shop, tmp_path, error):
+    twice = shop.group.wall + error + 3 * SECOND
+    _, first, _ = be_ahead(shop, error, writes=2)
     shop.administer(ResetTime())
     shop.back_up()
-    second = add(shop, after=HOUR)
+    second = add(shop, after=error)
     shop.back_up()
     prefix = shop.group.configuration.incarnation[:8]
     for words in (("restore", tmp_path / "past", "--before"), ("history", "--since"), ("history", "--until")):

@@ -39,14 +39,14 @@ def microseconds(time: datetime) -> int:
     ],
 )
 def test_times_are_read(text: str, clock: str) -> None:
-    assert parse_time(text).time == microseconds(datetime.fromisoformat(f"2027-03-13T{clock}Z"))
+    assert parse_time(text) == microseconds(datetime.fromisoformat(f"2027-03-13T{clock}Z"))
 
 
 @given(st.datetimes(), st.integers(-12 * 60, 14 * 60), st.sampled_from("T _"))
 def test_every_time_that_python_writes_is_read(local: datetime, minutes: int, separator: str) -> None:
     time = local.replace(tzinfo=timezone(timedelta(minutes=minutes)))
 
-    assert parse_time(time.isoformat(separator)).time == microseconds(time)
+    assert parse_time(time.isoformat(separator)) == microseconds(time)
 
 
 @pytest.mark.parametrize(
@@ -59,6 +59,7 @@ def test_every_time_that_python_writes_is_read(local: datetime, minutes: int, se
         ("2027-03-13 14:07 CST", "is no time such as"),
         ("2027-03-13 14:07 UTC+1", "is no time such as"),
         ("2027-03-13T14:07+01:75", "is no time such as"),
+        ("2027-03-13+01:00", "is no time such as"),
         ("03/04/2027 14:07Z", "is no time such as"),
         ("2027-03-13 14:00-15:00", "no time zone has the offset -15:00"),
         ("2027-03-13 14:07", "has no time zone: write 2027-03-13T14:07Z"),
@@ -152,6 +153,7 @@ def test_password_files_are_read(tmp_path: Path, content: bytes, password: bytes
         (b"# gateway token\n0123abcd\n", "comment"),
         (b"\xef\xbb\xbf#token\n0123abcd\n", "comment"),
         (b"# put the token here\n", "comment"),
+        (b"0123abcd  # production\n", "comment"),
         (b"0123abcd \r\n", "white space"),
         (b"\t0123abcd\n", "white space"),
         ("0123abcd\N{NO-BREAK SPACE}\n".encode(), "white space"),

@@ -203,7 +203,7 @@ def test_the_way_out_keeps_all_data_and_needs_more_than_f_members(members, absen
 
 
 @pytest.mark.timeout(600)
-def test_a_cluster_that_has_lost_its_disks_recovers_from_each_members_own_increments(members):
+def test_a_cluster_that_has_lost_its_disks_recovers_from_its_increments(members):
     def write_and_collect(*names):
         members.run("oslo", "quorate invoke admin --timeout 60 -- INCR orders")
         for name in names:
@@ -224,8 +224,9 @@ def test_a_cluster_that_has_lost_its_disks_recovers_from_each_members_own_increm
     endorse = "quorate endorse replica next.toml --backup backups"
     assert "--accept-loss" in members.run("oslo", endorse, code=2)
     members.run("oslo", f"{endorse} --accept-loss && cp next.toml ../public/once.toml")
-    members.run("riga", f"cp ../public/once.toml next.toml && {endorse} --accept-loss && cp next.toml ../public")
     members.run("oslo", "cp -r backups ../public && chmod -R a+rX ../public/backups")
+    assert "with this folder" in members.run("riga", f"cp ../public/once.toml next.toml && {endorse} --accept-loss", 2)
+    members.run("riga", f"{endorse.replace('backups', '../public/backups')} --accept-loss && cp next.toml ../public")
     for name in NAMES:
         folder = "backups" if name == "riga" else "../public/backups"
         members.run(name, f"quorate restore {folder} replica --cluster ../public/next.toml")

@@ -120,6 +120,11 @@ def endorse(
     if not replica.is_member or old.domain() == successor.domain():
         raise ConfigurationError(f"{folder} is not a replica of the old cluster, so it cannot endorse")
     founding.refuse_former_replicas(old, successor.replicas, header.configuration.replicas)
+    if own.backup.is_dir() and (newest := header.description.sequence_number) > beginning.sequence_number:
+        raise ConfigurationError(  # --accept-loss does not cover this, as replicas without their logs always need it
+            f"{own.backup} reaches batch {newest:,}, and {file} ends before that: run `quorate found` with this "
+            "folder. To lose the later writes, endorse with a copy of the assembler's backup"
+        )
     for member in successor.replicas:
         warn_of_other_address(old, member, str(file), ui)
     with (
@@ -129,7 +134,7 @@ def endorse(
     ):
         refuse_other_state(first, beginning, str(own.backup))
         if not own.accept_loss:
-            refuse_loss(first, beginning, stopped, str(own.backup), header.description.sequence_number)
+            refuse_loss(first, beginning, stopped, str(own.backup))
         successor = founding.endorse(replica, successor)
     replace_file(file, render_configuration(successor), 0o644)
     return successor, founding.endorsers(old, successor), founding.endorsements_needed(old)

@@ -100,7 +100,7 @@ def _restorer(backup: Path, anchor: Anchor, beginning: Beginning, report: Report
         raise ConfigurationError(f"--certified, --skip and --adopt are for one backup: name a file in {backup}")
     archive = Archive(backup, anchor, report)
     with open(os.devnull, "w") as nowhere, redirect_stdout(nowhere):  # what the replayed methods print
-        # Each member has a folder of its own, which may reach further than the assembler's.
+        # A member's own folder may reach further than the assembler's.
         old = read_header(backup, anchor.configuration.cluster_id, beginning.source).configuration.incarnation
         spans = spans_at(archive, Position(beginning.sequence_number + 1, old))
         span = spans[-1] if spans else archive.latest()
@@ -168,9 +168,9 @@ def refuse_other_state(first: First, beginning: Beginning, name: str) -> None:
         )
 
 
-def refuse_loss(first: First, beginning: Beginning, replica: ReplicaFolder, name: str, newest: int) -> None:
+def refuse_loss(first: First, beginning: Beginning, replica: ReplicaFolder, name: str) -> None:
     """Raise ConfigurationError unless a stopped replica's log shows that the restore keeps all its batches and their
-    results. The backup *name* itself reaches up to the checkpoint *newest*.
+    results.
 
     Every quorum includes a replica that endorses the restore, so any lost acknowledged operation is noticed by one of
     them.
@@ -184,10 +184,10 @@ def refuse_loss(first: First, beginning: Beginning, replica: ReplicaFolder, name
         why = f"{name} is from before a restore: what was written since would be lost. {anew}"
     elif (last := last_batch_of(replica)) is None:
         why = f"{replica.path} has no whole log, and cannot tell whether {name} lacks writes. Let another one endorse"
-    elif max(last, newest) > first.last:
+    elif last > first.last:
         why = (
-            f"{name} is restored up to sequence number {first.last:,}, and {replica.path if last > newest else 'it'} "
-            f"has batches up to {max(last, newest):,}: what was written since would be lost. {anew}"
+            f"{name} is restored up to sequence number {first.last:,}, and {replica.path} has batches up to "
+            f"{last:,}: what was written since would be lost. {anew}"
         )
     else:
         return

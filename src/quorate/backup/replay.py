@@ -20,6 +20,7 @@ from quorate.backup.supplement import Tail
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core import checkpoints, execution, reconfiguration
 from quorate.core.access import AccessTable
+from quorate.core.agreed_time import AgreedTime
 from quorate.core.context import Core
 from quorate.core.guard import OwnTrouble, Skipping
 from quorate.core.log import OpenBatch, open_batch
@@ -140,9 +141,9 @@ class Executor:
         return self._core.tables.time
 
     @property
-    def clock(self) -> int:
-        """The time on the replicas' clocks."""
-        return self._core.tables.agreed_time.clock
+    def agreed_time(self) -> AgreedTime:
+        """The agreed time, with that of the clocks."""
+        return self._core.tables.agreed_time
 
     @property
     def settings(self) -> Settings:

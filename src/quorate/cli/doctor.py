@@ -186,23 +186,27 @@ def _try_backup(file: Path | None, directory: Path) -> Trial:
     if file is None:
         return Trial(False, [Finding("note", "name your newest backup, or your folder of backups, with --backup")])
     try:
-        made = _time_of_folder(file, directory) if file.is_dir() else _time_of_file(file, directory)
+        made, remarks = _check_folder(file, directory) if file.is_dir() else (_check_file(file, directory), [])
     except BackupRefused as error:
         return Trial(True, [Finding("soon", f"{error}; make a new one with `quorate backup`")])
     age = max(0.0, time.time() - made / 1_000_000)
-    text = f"{file} is intact, and its checkpoint is {age / 3600:.0f} hours old"
+    text = f"{file} {'can be restored' if remarks else 'is intact'}, and its checkpoint is {age / 3600:.0f} hours old"
+    notes = [Finding("note", remark) for remark in remarks]
     if age > _BACKUP_DAYS * DAY:
-        return Trial(True, [Finding("soon", f"{text}: make a new one with `quorate backup`")])
-    return Trial(True, [Finding("note", text)])
+        return Trial(True, [Finding("soon", f"{text}: make a new one with `quorate backup`"), *notes])
+    return Trial(True, [Finding("note", text), *notes])
 
 
-def _time_of_folder(folder: Path, directory: Path) -> int:
+def _check_folder(folder: Path, directory: Path) -> tuple[int, list[str]]:
+    """Return the time up to which a folder restores, and what is wrong with its older files."""
     with reading_bar("verifying", 1, True) as report:
         archive = Archive(folder, anchor_at(directory), report, is_thorough=True)
-    return archive.require_complete()[-1].time
+    refuse_lacking(folder, archive.lacking_versions(span := archive.latest()))
+    return span[-1].time, [f"an older part of the history is lost: {problem}" for problem in archive.problems]
 
 
-def _time_of_file(file: Path, directory: Path) -> int:
+def _check_file(file: Path, directory: Path) -> int:
+    """Return the time up to which a backup restores."""
     with open_backup(file) as reader:
         summary = verify(reader, anchor_of(reader, directory, None), lambda path, leaf: None, lambda size: None)
     refuse_lacking(file, summary.lacking_versions)

@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import re
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
@@ -237,6 +238,8 @@ def _fault_of_password(line: bytes, *, has_more_lines: bool) -> str | None:
         return "has white space around the password in its first line: remove that"
     if text.startswith(("#", ";", "//")) and (has_more_lines or " " in text):
         return "begins with a comment: the password must be in the first line"
+    if re.search(r"\s#\s", text):
+        return "has a comment after the password: move that to the second line"
     return None
 
 

@@ -21,7 +21,7 @@ from quorate.backup.history.archive import Archive, Span
 from quorate.backup.history.entries import Entry, entries_of
 from quorate.backup.history.parts import Part
 from quorate.backup.history.playback import Playback
-from quorate.backup.history.positions import Order, Position, files_between, order_of, position_after
+from quorate.backup.history.positions import Order, Position, files_between, order_of, position_after, time_of
 from quorate.cli.common.archives import (
     COLLECT,
     GAP,
@@ -144,7 +144,8 @@ def history(
             has_gap = _list(archive, _range_of(archive, since, until, after), query, seen, out)
         if archive.problems:
             raise BackupRefused("the list may be incomplete, as some files are unusable")
-        archive.latest()  # its newest files may be of a later cluster
+        if until is None:
+            archive.latest()  # its newest files may need other keys
     seen.explain(query)
     if has_gap:
         sys.exit(GAP)
@@ -242,7 +243,8 @@ def _lines(
                 is_wanted = wanted.start <= (rank, number, entry.place) < wanted.stop
                 if is_wanted and any(map(query.grep.search, (entry.operation, entry.result))):
                     seen.has_match = True
-                    yield _line(f"{prefix}{number}.{entry.place}", executor.clock, entry, query) + "\n"
+                    time = time_of(batch, executor.agreed_time)
+                    yield _line(f"{prefix}{number}.{entry.place}", time, entry, query) + "\n"
 
 
 def _line(position: str, microseconds: int, entry: Entry, query: _Query) -> str:

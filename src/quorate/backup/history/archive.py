@@ -11,10 +11,9 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import Final
 
-from quorate.backup.classes import refuse_lacking
 from quorate.backup.file import BackupReader
 from quorate.backup.history.parts import Part, open_part, read_part
-from quorate.backup.history.verified import VerifiedFiles
+from quorate.backup.history.verified import VerifiedFiles, forget_verified
 from quorate.backup.rotation import FULL, files_in
 from quorate.backup.verification import Anchor, OtherCluster, anchor_at, anchor_of
 from quorate.errors import BackupRefused, ConfigurationError
@@ -49,7 +48,7 @@ class Archive:
         """The intact files, even if they are cut off from their full backup."""
         self.spans: Final[list[list[Part]]] = []
         self._problems: Final[dict[Path, str]] = {}
-        self._foreign: Final = dict.fromkeys(set(files_in(folder)) - set(self.files), "")
+        self._foreign: Final = set(files_in(folder)) - set(self.files)
         for done, path in enumerate(self.files):
 
             def tell(share: float, done: int = done) -> None:
@@ -59,10 +58,12 @@ class Archive:
             read = partial(read_part, path, anchor, tell if is_thorough else None)
             try:
                 self._add(read() if verified is None else verified.recall(path, read))
-            except OtherCluster as error:
-                self._foreign[path] = str(error)
+            except OtherCluster:
+                self._foreign.add(path)
             except (BackupRefused, ConfigurationError) as error:
                 self._problems[path] = str(error)
+                if verified is None:  # decay changes neither size nor time, so `quorate backup` would not notice it
+                    forget_verified(folder, anchor.configuration)
 
     def _add(self, part: Part) -> None:
         if self.spans and self.spans[-1][-1].end == part.start:
@@ -86,8 +87,8 @@ class Archive:
         if not self._foreign:
             return []
         return [
-            f"{counted(len(self._foreign), 'file')} of another or an earlier cluster, such as {max(self._foreign).name}"
-            ", cannot be used with these keys"
+            f"{counted(len(self._foreign), 'file')} of another, earlier or later cluster, such as "
+            f"{max(self._foreign).name}, cannot be used with these keys"
         ]
 
     @property
@@ -102,7 +103,8 @@ class Archive:
         paths = self.files[max((at for at, path in enumerate(self.files) if path.suffix == FULL), default=0) :]
         span = self.spans[-1][-len(paths) :] if self.spans else []
         if [part.path for part in span] != paths:
-            reasons = self._problems | self._foreign
+            remedy = "its replicas have other keys, as a restore lies between: give the --keys of that file's time"
+            reasons = self._problems | {path: f"{path}: {remedy}" for path in self._foreign}
             raise BackupRefused(next(reasons[path] for path in (*paths, *reversed(self.files)) if path in reasons))
         return span
 
@@ -110,13 +112,6 @@ class Archive:
         """The class versions that *parts* need, or else any span, and whose source is in no file."""
         needed = {version for span in ([parts] if parts else self.spans) for part in span for version in part.needs}
         return sorted(needed.difference(*(part.sources for part in self.parts)))
-
-    def require_complete(self) -> Span:
-        """Return `latest`. Raises BackupRefused unless every file is usable, and no class version is lacking."""
-        if problems := self.problems:
-            raise BackupRefused(problems[0])
-        refuse_lacking(self.folder, self.lacking_versions())
-        return self.latest()
 
     @cached_property
     def sources(self) -> tuple[bytes, ...]:

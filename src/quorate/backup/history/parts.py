@@ -53,7 +53,7 @@ class Part(NamedTuple):
 
     @property
     def time(self) -> int:
-        """The time on the replicas' clocks at its end."""
+        """The time on the replicas' clocks at its end, or up to a minute more if they have just been set back."""
         return self.agreed_time.clock
 
 

@@ -15,6 +15,7 @@ from quorate.backup import classes, stored
 from quorate.backup.history.archive import Archive, Span
 from quorate.backup.history.increment import IncrementReader
 from quorate.backup.history.parts import Part, read_part
+from quorate.backup.history.positions import time_of
 from quorate.backup.replay import Executor, State
 from quorate.backup.restore import Choices, Restorer, load_backup
 from quorate.backup.verification import Summary, open_as, open_backup
@@ -89,7 +90,7 @@ class PastRestorer(Restorer):
         newest = next(part for part in reversed(archive.parts) if part.end.incarnation == span[0].end.incarnation)
         self.origin, self.sources = str(archive.folder), archive.sources
         self._chain = archive.header_of(newest).configuration.chain
-        self.last, self.last_time = last, span[-1].time
+        self.last, self.last_time = last, span[0].time
         """The number and time of the last batch that is restored."""
 
     def filling(self, near: Path) -> AbstractContextManager[stored.Filling | None]:
@@ -107,12 +108,13 @@ class PastRestorer(Restorer):
             if number > last:
                 break
             playback.executor.step(batch, skips)
+            if number == self.last:
+                self.last_time = time_of(batch, playback.executor.agreed_time)
         return playback
 
     def state(self, filling: stored.Filling | None = None) -> tuple[Summary, State]:
         """Return the summary of the full backup, and the state after the batch `last`."""
         playback = self._replay(filling, self.last)
-        self.last_time = playback.executor.clock
         service, version = playback.executor.service, playback.summary.version
         if isinstance(service, ObjectsService) and version and service.version_in_force is None:
             service.adopt(version)

@@ -1,7 +1,6 @@
 """Positions in a folder's history, and the one function that turns a time into a position.
 
-A batch's time is that of the replicas' clocks (`AgreedTime.clock`). Clocks can be set back, so only positions are
-ordered.
+A batch's time is that of the primary's clock. Clocks can be set back, so only positions are ordered.
 """
 
 from __future__ import annotations
@@ -9,14 +8,18 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
 from time import time_ns
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from quorate.backup.history.archive import Archive, Span
 from quorate.backup.history.increment import IncrementReader
 from quorate.backup.history.parts import Part
 from quorate.backup.verification import open_as
+from quorate.core.agreed_time import AHEAD_MAX, AgreedTime
+from quorate.core.log import OpenBatch
 from quorate.errors import ConfigurationError
 
+_JITTER: Final = 10_000
+"""Microseconds by which the clocks of successive primaries may differ without counting as set back."""
 Order = tuple[int, int, int]
 """Sorts positions: by incarnation, batch and operation."""
 
@@ -34,13 +37,19 @@ class Position(NamedTuple):
         return f"{self.incarnation[:8]}:{self.number}"
 
 
+def time_of(batch: OpenBatch, agreed: AgreedTime) -> int:
+    """Return the time of a batch, given the agreed time after it."""
+    # After a small step back of the clocks, the agreed time stands still until they have caught up (TIME-1).
+    return batch.time if 0 < batch.time < agreed.clock - _JITTER else agreed.clock
+
+
 def position_at(archive: Archive, time: int) -> Position:
     """Return the position of the first batch at or after *time*. If the folder lacks that batch, return a later
     position that it cannot restore either. Raises ConfigurationError if the time occurred twice."""
-    found = crossings(_clock_readings(archive, time), time)
-    last = archive.spans[-1][-1]
-    if last.time < time and (not found or time <= time_ns() // 1000):
-        found.append(Position(last.end.number + 2, last.end.incarnation))
+    found, last_reading = crossings(_clock_readings(archive, time), time)
+    if last_reading < time and (not found or time <= time_ns() // 1000):
+        end = archive.spans[-1][-1].end
+        found.append(Position(end.number + 2, end.incarnation))
     if len(found) > 1:
         places = (str(one) if spans_at(archive, one) else "a batch that the folder lacks" for one in found)
         raise ConfigurationError(
@@ -50,8 +59,8 @@ def position_at(archive: Archive, time: int) -> Position:
     return found[0]
 
 
-def crossings(readings: Iterable[tuple[Position, int]], time: int) -> list[Position]:
-    """Return the positions at which the clocks may have reached *time*, given their *readings* in order."""
+def crossings(readings: Iterable[tuple[Position, int]], time: int) -> tuple[list[Position], int]:
+    """Return the positions at which the clocks may have reached *time*, and the last of their *readings*."""
     found: list[Position] = []
     previous, step = -1, range(0)
     for position, reading in readings:
@@ -66,17 +75,18 @@ def crossings(readings: Iterable[tuple[Position, int]], time: int) -> list[Posit
                 found.append(position)
             step = range(0)
         previous = reading
-    return found
+    return found, previous
 
 
 def _clock_readings(archive: Archive, time: int) -> Iterator[tuple[Position, int]]:
     """Yield the time at the end of each file, and that of each batch in the increments that may have *time*."""
     for span in archive.spans:
-        for before, part in pairwise([span[0], *span]):
-            # Clocks that were set back show at the end of the file, unless they have caught up since (TIME-3). That
-            # takes longer than their step back.
-            lowest = before.time - (part.time - before.time)
-            if not part.is_full and (part.resets or part.agreed_time.proposed or lowest <= time <= part.time):
+        yield Position(span[0].end.number, span[0].end.incarnation), span[0].time
+        for before, part in (pair for pair in pairwise(span) if not pair[1].is_full):
+            # A step back of more than AHEAD_MAX shows at the end of the file, unless the clocks have caught up since
+            # (TIME-3). That takes longer than the step.
+            lowest = before.time - (part.time - before.time) - AHEAD_MAX
+            if part.resets or part.agreed_time.proposed or lowest <= time <= part.time:
                 yield from _readings_in(archive, before, part)
             else:
                 yield Position(part.end.number, part.end.incarnation), part.time
@@ -89,7 +99,8 @@ def _readings_in(archive: Archive, before: Part, part: Part) -> Iterator[tuple[P
             archive.report(reader.position / reader.size, f"looking for the time in {part.path.name}")
             agreed = agreed.after(batch.time, reader.tables.state_format)
             agreed = agreed.reset() if number in part.resets else agreed
-            yield Position(number, part.end.incarnation), agreed.clock
+            if batch.time:  # the null request has none
+                yield Position(number, part.end.incarnation), time_of(batch, agreed)
         if agreed != part.agreed_time:
             raise reader.refused("the times of its batches cannot be computed: give a position instead")
 

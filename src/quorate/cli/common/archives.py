@@ -11,7 +11,7 @@ from typing import Final
 
 import click
 
-from quorate.backup.classes import has_versions
+from quorate.backup.classes import has_versions, refuse_lacking
 from quorate.backup.history.archive import Archive, Span, anchor_for
 from quorate.backup.history.positions import Position, files_between, position_after, position_at, spans_at
 from quorate.cli.common.output import iso_time, print_json, say
@@ -128,4 +128,10 @@ def verify_folder(folder: Path, keys: Path | None, fingerprint: str | None, as_j
         say("\n  (a gap)\n".join(f"  {_describe(span)}" for span in archive.spans) or "  nothing")
         for line in (*(f"UNUSABLE: {one}" for one in archive.problems), *(f"note: {one}" for one in archive.notes)):
             say(line)
-    archive.require_complete()
+    archive.latest()
+    refuse_lacking(folder, archive.lacking_versions())
+    if archive.problems:
+        raise BackupRefused(
+            "some older files are unusable, but the newest batch can be restored: move them away, or let "
+            "--keep remove them"
+        )
