@@ -70,6 +70,7 @@ SAME_NAME = {
 UNRELATED = {
     "redis/parsing:LONGEST_NUMBER",
     "replica/allowance:SAVED_MAX",
+    "replica/reads:WAITING_MAX",
     "resp:DIGITS_MAX",
     "resp:NAME_BYTES_MAX",
     "traffic:TOO_LARGE",
