@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from quorate import features
-from quorate.admin.standing import SURVEY_SECONDS, ClusterStatus, standing_of
+from quorate.admin.standing import ClusterStatus, standing_of
 from quorate.backup.classes import has_versions, module_of
 from quorate.client.aio import AsyncClient
 from quorate.core.quorum import quorums_of
@@ -116,7 +116,8 @@ async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeo
     """Plan an upgrade against the cluster's class catalogue. Returns None if the state format is too old for that."""
     operation = encode_plain([("", "", READ_CATALOGUE.name, ())])
     answer = decode_answer(await client.ask_later(operation, only_reads=True, timeout=timeout))
-    state_format = await _state_format(client, timeout / 2)
+    if (state_format := (await standing_of(client, timeout / 2)).report.state_format) is None:
+        raise RequestFailed("nothing was changed: too few replicas report their format; `quorate status` says more")
     files = files_of(path_of(client.configuration.service))
     if state_format < features.AGREED_VALUES and (
         found := needs_agreed_values({name: files[name] for name in files.keys() - syntax_errors(files)})
@@ -128,14 +129,6 @@ async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeo
     if not isinstance(answer, Returned):
         return None
     return plan_upgrade(read_catalogue(answer.values[0]), kinds, version, state_format)
-
-
-async def _state_format(client: AsyncClient, timeout: float) -> int:
-    """Ask the replicas for the format in force. Only busy ones get the whole *timeout*, and not one that is down."""
-    for seconds in (min(SURVEY_SECONDS, timeout), timeout):
-        if (state_format := (await standing_of(client, seconds)).report.state_format) is not None:
-            return state_format
-    raise RequestFailed("nothing was changed: too few replicas report their state format; `quorate status` says more")
 
 
 async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
