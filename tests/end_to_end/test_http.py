@@ -27,6 +27,7 @@ from quorate.local.addresses import LOOPBACK, free_ports
 from support import scraping
 from support.certificates import Authority
 from support.clusters import RunningCluster, create_for_up, eventually
+from support.deadlines import scaled
 from support.members import done
 
 pytestmark = [pytest.mark.processes, pytest.mark.xdist_group("http")]
@@ -418,6 +419,31 @@ def test_strangers_and_uploads_do_not_use_up_a_gateway_with_little_memory(web, h
             assert call() == 200
     gateway.terminate()
     assert gateway.wait(120) == 0
+
+
+def test_a_request_with_the_token_does_not_wait_behind_strangers(web, monkeypatch):
+    monkeypatch.setattr(admission, "UNAUTHENTICATED_MAX", 1)
+    monkeypatch.setattr(admission, "GRACE_SECONDS", 3600)
+
+    def call_beside_a_stranger(address):
+        with closing(HTTPConnection(*address, timeout=120)) as stranger:
+            stranger.request("GET", "/Purse/a/echo")
+            assert json.load(stranger.getresponse())["status"] == 401
+            with closing(HTTPConnection(*address, timeout=120)) as caller:
+                caller.request("GET", "/Purse/a/echo", headers={"Authorization": "Bearer secret"})
+                assert caller.getresponse().status == 200
+            stranger.request("GET", "/Purse/a/echo")
+            assert stranger.getresponse().status == 401, "it still has the only place"
+
+    async def run():
+        async with quorate.connect("data", wait_seconds=0) as cluster, asyncio.TaskGroup() as tasks:
+            monkeypatch.setattr(admission, "UNAUTHENTICATED_SECONDS", scaled(10))
+            running = server.Server(Gateway(cluster, token=b"secret"), None)
+            tasks.create_task(running.serve([listener := socket.create_server((LOOPBACK, 0))]))
+            await asyncio.to_thread(call_beside_a_stranger, listener.getsockname())
+            running.should_exit = True
+
+    asyncio.run(run())
 
 
 def test_a_client_may_open_many_connections_before_it_uses_them(web, monkeypatch):

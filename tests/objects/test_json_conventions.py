@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal, NamedTuple
 
 import msgspec
 import pytest
+from typing_extensions import TypedDict
 
 import quorate
 from quorate.objects.calls import Returned, decode_answer
@@ -53,6 +54,33 @@ class File(pydantic.BaseModel):
         return not self.size_bytes
 
 
+@pydantic.dataclasses.dataclass(config=pydantic.ConfigDict(strict=True))
+class Limit:
+    max_amount: int = pydantic.Field(100, alias="maxAmount", ge=0)
+
+
+class Invoice(pydantic.BaseModel):
+    gross: int = pydantic.Field(alias="amount")
+    amount: int = pydantic.Field(alias="net")
+
+
+@dataclass
+class Card:
+    holder: str
+    pin: Annotated[str, pydantic.Field(exclude=True)] = ""
+    code: str = pydantic.Field("", exclude=True)
+
+
+class Notes(TypedDict):
+    public: str
+    private: Annotated[str, pydantic.Field(exclude=True)]
+
+
+class Wallet(pydantic.BaseModel):
+    card: Card
+    notes: Notes | None = None
+
+
 class Short(Exception):
     def __init__(self, missing, file):
         self.missing, self.file, self._private = missing, file, 1
@@ -92,6 +120,18 @@ class Registry:
         return {name: value for name, value in locals().items() if value and name != "self"}
 
 
+@quorate.replicated
+class Till:
+    def limit(self, limit: Limit) -> int:
+        return limit.max_amount
+
+    def invoice(self, invoice: Invoice) -> list[int]:
+        return [invoice.gross, invoice.amount]
+
+    def wallet(self) -> Wallet:
+        return Wallet(card=Card("ann", "hidden", "hidden"), notes={"public": "a", "private": "hidden"})
+
+
 @pytest.fixture
 def replica():
     return Replica(Registry)
@@ -110,6 +150,11 @@ def call(replica, method, **arguments):
     return codec.read(told.values[0], NO_CLASSES) if isinstance(told, Returned) else describe_error(told)
 
 
+def call_till(method, **arguments):
+    told = decode_answer(Replica(Till).ask(encode_call("Till", "a", f"{method}.json", arguments), False))
+    return codec.read(told.values[0], NO_CLASSES) if isinstance(told, Returned) else describe_error(told)
+
+
 def words_of(query):
     return [
         (name, one, list(map(parse_word, one)) if type(one) is list else parse_word(one)) for name, one in query.items()
@@ -122,6 +167,21 @@ def test_a_models_own_json_is_accepted(replica):
     expected = {"size_bytes": 1, "kind": "WHEEL", "tags": [], "seen": "2030-01-31T12:00:00Z"}
     assert call(replica, "echo", file=own) == call(replica, "echo", file=expected) == expected
     assert "given twice" in call(replica, "echo", file={"size_bytes": 1, "sizeBytes": 2})["message"]
+
+
+@pytest.mark.parametrize("name", ["max_amount", "maxAmount"])
+def test_a_pydantic_dataclass_takes_a_field_by_name_or_alias(name):
+    assert call_till("limit", limit={name: 5}) == 5
+    assert call_till("limit", limit={name: -5})["errors"][0]["type"] == "greater_than_equal"
+
+
+@pytest.mark.parametrize("invoice", [{"gross": 119, "amount": 100}, {"amount": 119, "net": 100}])
+def test_an_alias_may_be_the_name_of_another_field(invoice):
+    assert call_till("invoice", invoice=invoice) == [119, 100]
+
+
+def test_fields_are_excluded_from_the_records_inside_a_model():
+    assert call_till("wallet") == Till.wallet(None).model_dump()
 
 
 @pytest.mark.parametrize("method", ["echo", "untyped", "refuse"])

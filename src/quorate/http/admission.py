@@ -22,10 +22,11 @@ Abort = Callable[[], None]
 
 
 class Admission:
-    """Passes each socket to *serve* once its peer has sent something, and there is room among the unauthenticated."""
+    """Passes each socket to *serve* once its peer has sent something, and there is room among the unauthenticated.
+    A socket for which *has_token* is true needs no room."""
 
-    def __init__(self, serve: Callable[[socket.socket], object]) -> None:
-        self._serve, self._loop = serve, asyncio.get_running_loop()
+    def __init__(self, serve: Callable[[socket.socket], object], has_token: Callable[[socket.socket], bool]) -> None:
+        self._serve, self._has_token, self._loop = serve, has_token, asyncio.get_running_loop()
         self._waiting: Final[dict[socket.socket, asyncio.TimerHandle]] = {}
         self._readable: Final[dict[socket.socket, None]] = {}
         self._has_readable: Final = asyncio.Event()
@@ -72,6 +73,10 @@ class Admission:
             await asyncio.sleep(0)
 
     def _note_readable(self, accepted: socket.socket) -> None:
+        if len(self._unauthenticated) >= UNAUTHENTICATED_MAX and self._has_token(accepted):
+            self._stop_waiting(accepted)
+            self._serve(accepted)
+            return
         self._loop.remove_reader(accepted.fileno())
         self._readable[accepted] = None
         self._has_readable.set()

@@ -83,7 +83,8 @@ def refuse_foreign_pages(headers: Headers, origins: Container[str]) -> None:
     if site == "same-origin" or (origin is not None and origin in origins):
         return
     if site != "none" or (origin is not None and origin.partition("://")[2] != headers.get("host")):
-        raise Problem("forbidden", "pages of other origins may not call this gateway: call it from your server")
+        remedy = "call it from your server. For the site's own page without TLS, let the proxy pass on `Host`"
+        raise Problem("forbidden", f"pages of other origins may not call this gateway: {remedy}")
 
 
 def authenticate(scope: Scope, headers: Headers, token: bytes | None) -> None:

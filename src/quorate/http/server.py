@@ -24,6 +24,7 @@ HEADERS_MAX: Final = 200
 REQUEST_SECONDS: Final = 30
 """Time within which a request must arrive completely, and after which an idle connection is closed."""
 _DRAIN_SECONDS: Final = 5
+_PEEKED_BYTES: Final = 8 << 10
 
 
 class _Connection(HttpToolsProtocol):
@@ -160,7 +161,7 @@ class Server(uvicorn.Server):
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         """Begin to accept connections."""
         await super().startup([])
-        self.admission = Admission(self._open)
+        self.admission = Admission(self._open, self._has_token)
         self._accepting = asyncio.create_task(self.admission.run(sockets or []))
 
     def _open(self, accepted: socket.socket) -> None:
@@ -168,6 +169,17 @@ class Server(uvicorn.Server):
             _Connection(self, accepted)
         else:
             accepted.close()
+
+    def _has_token(self, accepted: socket.socket) -> bool:
+        """Whether the first bytes of a socket, which stay unread, show that it may call. With TLS they never do."""
+        try:
+            head, peer = accepted.recv(_PEEKED_BYTES, socket.MSG_PEEK | socket.MSG_DONTWAIT), accepted.getpeername()
+        except OSError:
+            return False
+        head, is_complete, _ = head.partition(b"\r\n\r\n")
+        lines = (line.partition(b":") for line in head.split(b"\r\n")[1 : HEADERS_MAX + 1])
+        headers = [(name.lower(), value.strip()) for name, _, value in lines]
+        return bool(is_complete) and self.gateway.admits({"headers": headers, "client": peer})
 
     def traffic(self) -> Traffic:
         """Return a snapshot of the statistics."""

@@ -119,7 +119,7 @@ class JsonMethod(Method):
         if type(result) not in codec.ATOMS:
             scope = ExcludingScope() if self._hides_excluded else None
             result = codec.read(self.write_result(result, partial(codec.write, scope=scope)), scope or NO_CLASSES)
-        return as_json_value(result, self.returns, may_abridge=False)
+        return as_json_value(result, self.returns, may_abridge=False, hides_excluded=self._hides_excluded)
 
 
 def encode_call(kind: str, name: str, method: str, arguments: dict[str, Any]) -> bytes:

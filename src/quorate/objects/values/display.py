@@ -21,17 +21,19 @@ from quorate import features
 from quorate.objects.surroundings import has_feature
 from quorate.objects.values.hints import ANY, Choice, Collection, Constrained, Dictionary, Either, Record, Row, Type
 from quorate.objects.values.instances import StandIn, member_name, plain
+from quorate.objects.values.records import excluded_fields
 
 _NODES_MAX: Final = 1_000_000
 _INTEGER_BITS_MAX: Final = 4096
 """Maximum bits of an integer shown in decimal; Python refuses much longer ones."""
 
 
-def as_json_value(value: Any, declared: Type = ANY, *, may_abridge: bool = True) -> Any:
+def as_json_value(value: Any, declared: Type = ANY, *, may_abridge: bool = True, hides_excluded: bool = False) -> Any:
     """Convert a value that was decoded without its classes. Records become objects, and enum members their names.
 
-    Parts beyond the first million become "...", or raise ValueError unless *may_abridge*."""
-    return _Converter(may_abridge).convert(value, declared)
+    Parts beyond the first million become "...", or raise ValueError unless *may_abridge*. *hides_excluded* leaves out
+    the members of a `TypedDict` that have `exclude=True`: only its declared type knows them."""
+    return _Converter(may_abridge, hides_excluded).convert(value, declared)
 
 
 def as_text(value: Any) -> str:
@@ -63,8 +65,8 @@ def tag_of(record: Record) -> tuple[str, str | int]:
 class _Converter:
     """Converts values, with bounded expansion of shared or cyclic parts."""
 
-    def __init__(self, may_abridge: bool) -> None:
-        self._may_abridge = may_abridge
+    def __init__(self, may_abridge: bool, hides_excluded: bool) -> None:
+        self._may_abridge, self._hides_excluded = may_abridge, hides_excluded
         self._ancestors: set[int] = set()
         self._nodes = 0
 
@@ -102,6 +104,8 @@ class _Converter:
     def _mapping(self, value: Mapping[Any, Any], declared: Type) -> Any:
         of_key, of_value = declared.parts or (ANY, ANY)
         fields = declared.fields if isinstance(declared, Record) else {}
+        if self._hides_excluded and isinstance(declared, Record):
+            value = {key: one for key, one in value.items() if key not in excluded_fields(declared.cls)}
         pairs = [
             [self.convert(key, of_key), self.convert(one, fields.get(key, of_value))] for key, one in value.items()
         ]

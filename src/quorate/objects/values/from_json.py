@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import math
 import re
+import sys
 from base64 import b64decode
 from collections import abc
 from collections.abc import Callable
@@ -40,7 +41,7 @@ from quorate.objects.values.hints import (
     Type,
 )
 from quorate.objects.values.instances import layout_of
-from quorate.objects.values.records import allows_extras, field_aliases, is_model
+from quorate.objects.values.records import allows_extras, field_aliases, is_model, is_pydantic_dataclass
 
 PLACE: Final = "__quorate_place__"
 """The attribute of an exception with the path of the refused value, and the cause if the message has more than that."""
@@ -187,8 +188,10 @@ class _Reader:
             raise _unexpected(record, value, path)
         fields: dict[str, Any] = {}
         aliases, is_plain = _aliases(record), has_feature(features.PLAIN_JSON)
+        # An alias may be another field's name, so the other members decide which spelling an object uses.
+        uses_aliases = is_plain and any(aliases.get(given) and given not in types for given in value)
         for given, item in _members(value, path):
-            name = given if given in types else aliases.get(given, given)
+            name = given if given in types and not uses_aliases else aliases.get(given, given)
             if name is None or (has_tag and given == tag_of(record)[0]):
                 continue
             if name in fields and is_plain:
@@ -208,7 +211,7 @@ class _Reader:
 
 
 def _aliases(record: Record) -> abc.Mapping[str, str | None]:
-    if is_model(record.cls) and has_feature(features.PLAIN_JSON):
+    if (is_model(record.cls) or is_pydantic_dataclass(record.cls)) and has_feature(features.PLAIN_JSON):
         return field_aliases(record.cls)
     return dict(zip(getattr(record.cls, "__struct_encode_fields__", ()), record.fields, strict=False))
 
@@ -245,11 +248,18 @@ def constructor_parameters(record: Record) -> dict[str, str]:
 
 def _construct(record: Record, fields: dict[str, Any]) -> Any:
     cls, parameters, layout = record.cls, constructor_parameters(record), layout_of(record.cls)
+    is_plain = has_feature(features.PLAIN_JSON)
     if layout is not None and is_model(cls):
         if layout.validate is None:  # it would read this replica's clock
             return record.adapt(fields)
-        return cls.model_validate(fields.get("root") if cls.__pydantic_root_model__ else fields, by_name=True)
-    made = cls(**{parameters[name]: value for name, value in fields.items() if name in parameters})
+        given = fields.get("root") if cls.__pydantic_root_model__ else fields
+        return cls.model_validate(given, by_name=True, by_alias=False if is_plain else None)
+    arguments = {parameters[name]: value for name, value in fields.items() if name in parameters}
+    if is_plain and is_pydantic_dataclass(cls):  # its constructor would ignore the name of a field that has an alias
+        made, keywords = object.__new__(cls), sys.modules["pydantic_core"].ArgsKwargs((), arguments)
+        cls.__pydantic_validator__.validate_python(keywords, self_instance=made, by_name=True, by_alias=False)
+    else:
+        made = cls(**arguments)
     for name in (name for name in fields if name not in parameters):
         object.__setattr__(made, name, fields[name])
     return made

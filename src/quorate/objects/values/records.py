@@ -7,8 +7,8 @@ import inspect
 import sys
 from collections.abc import Callable
 from copy import deepcopy
-from functools import partial
-from typing import Annotated, Any, get_type_hints
+from functools import cache, partial
+from typing import Annotated, Any, NotRequired, Required, get_args, get_origin, get_type_hints
 
 import msgspec
 
@@ -23,13 +23,28 @@ def allows_extras(cls: type[Any]) -> bool:
     return is_model(cls) and cls.model_config.get("extra") == "allow"
 
 
-def excluded_fields(cls: type[Any]) -> set[str]:
-    """The fields that a pydantic class keeps out of its JSON."""
-    return {name for name, field in getattr(cls, "__pydantic_fields__", {}).items() if field.exclude}
+def is_pydantic_dataclass(cls: type[Any]) -> bool:
+    """Whether pydantic validates the arguments of a dataclass's constructor."""
+    return dataclasses.is_dataclass(cls) and "__pydantic_validator__" in vars(cls)
+
+
+@cache
+def excluded_fields(cls: type[Any]) -> frozenset[str]:
+    """The fields that pydantic keeps out of a record's JSON. A plain record inside a model may declare them too."""
+    declared = [*getattr(cls, "__pydantic_fields__", {}).items()]
+    declared += ((one.name, one.default) for one in getattr(cls, "__dataclass_fields__", {}).values())
+    declared += ((name, one) for name, hint in field_annotations(cls).items() for one in _metadata_of(hint))
+    return frozenset(name for name, one in declared if type(one).__name__ == "FieldInfo" and one.exclude)
+
+
+def _metadata_of(hint: Any) -> tuple[Any, ...]:
+    while get_origin(hint) in (Required, NotRequired):
+        (hint,) = get_args(hint)
+    return tuple(getattr(hint, "__metadata__", ()))
 
 
 def field_aliases(cls: type[Any]) -> dict[str, str | None]:
-    """The field for each other name in a pydantic model's own JSON. It is None for a computed field."""
+    """The field for each other name in a pydantic class's own JSON. It is None for a computed field."""
     aliases: dict[str, str | None] = {}
     for name, field in getattr(cls, "__pydantic_computed_fields__", {}).items():
         aliases |= dict.fromkeys((name, field.alias or name))

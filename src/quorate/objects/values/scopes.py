@@ -158,7 +158,7 @@ class ExcludingScope(Scope):
 
     def __init__(self) -> None:
         super().__init__()
-        self._excluded: Final[dict[tuple[str, str], set[str]]] = {}
+        self._excluded: Final[dict[tuple[str, str], frozenset[str]]] = {}
 
     def admit(self, layout: Layout) -> None:
         """Note the excluded fields of a class that is being encoded."""
