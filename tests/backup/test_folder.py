@@ -5,10 +5,12 @@ import shutil
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 from quorate.backup.history import archive
 from quorate.backup.rotation import files_in
 from quorate.cli.doctor import _try_backup
+from quorate.cli.main import cli
 from quorate.core.approvals import Approvals
 from quorate.core.tables import decode_snapshot
 from quorate.folders.folder import load_client, load_replica
@@ -48,7 +50,12 @@ def test_a_folder_that_cannot_be_restored_gets_a_full_backup(shop, damage, index
     assert "newest batch can be restored" in shop.run("verify", code=1).stderr
 
 
-@pytest.mark.parametrize("finder", [doctor_says, lambda shop: shop.run("verify", code=1)], ids=["doctor", "verify"])
+def verify_by_name(shop):
+    words = ["verify", str(files_in(shop.folder)[0]), "--keys", str(shop.keys)]
+    assert CliRunner().invoke(cli, words).exit_code == 1
+
+
+@pytest.mark.parametrize("finder", [doctor_says, lambda shop: shop.run("verify", code=1), verify_by_name])
 def test_decay_that_another_command_has_found_is_a_gap(shop, finder):
     (full,) = files_in(shop.folder)
     made = full.stat().st_mtime_ns

@@ -6,6 +6,7 @@ from random import Random
 import pytest
 
 from quorate.messages.access import ResetTime
+from support.core.history import Shop
 
 SECOND, HOUR = 1_000_000, 3_600_000_000
 
@@ -80,6 +81,27 @@ def test_a_time_at_which_the_clocks_were_wrong_is_refused(shop, tmp_path):
     refusal = shop.run("restore", tmp_path / "past", "--before", iso(meanwhile), code=2).stderr
     assert f":{first} or " in refusal
     assert f":{corrected}: " in refusal
+
+
+def test_a_time_stays_with_its_history_if_the_numbers_are_used_again(shop, tmp_path):
+    """As after all replicas have returned to snapshots: the incarnation is the same."""
+    for _ in range(12):
+        add(shop)
+    shop.back_up()
+    (tmp_path / "again").mkdir()
+    again = Shop(tmp_path / "again")
+    again.folder, again.group.wall = shop.folder, shop.group.wall
+    add(again, 1000)
+    again.back_up(code=8)
+    number = [add(again) for _ in range(3)][-1]
+    again.back_up()
+    lost, later = (one for one in shop.history(code=8) if one["position"].endswith(f":{number}.0"))
+    refusal = shop.run("restore", tmp_path / "past", "--before", number, code=2).stderr
+    for name, entry in (("lost", lost), ("later", later)):
+        assert entry["position"].removesuffix(".0") in refusal
+        for field in ("time", "position"):
+            assert shop.restored_total(name + field, "--before", entry[field]) == int(entry["result"]) - 1
+    assert shop.restored_total("end") == 1003
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -102,7 +102,8 @@ def _restorer(backup: Path, anchor: Anchor, beginning: Beginning, report: Report
     with open(os.devnull, "w") as nowhere, redirect_stdout(nowhere):  # what the replayed methods print
         # A member's own folder may reach further than the assembler's.
         old = read_header(backup, anchor.configuration.cluster_id, beginning.source).configuration.incarnation
-        spans = spans_at(archive, Position(beginning.sequence_number + 1, old))
+        timeline = next((span[0].timeline for span in reversed(archive.spans) if span[0].end.incarnation == old), old)
+        spans = spans_at(archive, Position(beginning.sequence_number + 1, timeline))
         span = spans[-1] if spans else archive.latest()
         last = beginning.sequence_number if spans else span[-1].end.number
         yield PastRestorer(archive, files_between(span, last, last), last, lambda _: "", choices)

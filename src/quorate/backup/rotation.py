@@ -35,6 +35,11 @@ def files_in(folder: Path, cluster_id: str = "") -> list[Path]:
     return sorted(paths, key=lambda path: (_serial_of(path), path.suffix == FULL, path.name))
 
 
+def verified_path(folder: Path, cluster_id: str) -> Path:
+    """Return the path of the record of verified files (`history.verified`)."""
+    return folder / f".{cluster_id[:8]}.verified"
+
+
 def _serial_of(path: Path) -> int:
     return int(path.name.split("-")[1])
 

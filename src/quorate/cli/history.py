@@ -232,8 +232,8 @@ def _lines(
     archive: Archive, playback: Playback, part: Part, wanted: _Range, query: _Query, seen: _Seen
 ) -> Iterator[str]:
     executor, service = playback.executor, archive.anchor.configuration.service
-    rank = archive.incarnations.index(part.end.incarnation)
-    prefix = f"{part.end.incarnation[:8]}:" if query.as_json or len(archive.incarnations) > 1 else ""
+    rank = archive.timelines.index(part.timeline)
+    prefix = f"{part.timeline[:8]}:" if query.as_json or len(archive.timelines) > 1 else ""
     for number, batch, skips in playback.batches(part):
         executions = executor.step(batch, skips)
         if wanted.start < (rank, number + 1, 0) and (rank, number, 0) < wanted.stop:

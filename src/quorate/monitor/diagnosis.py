@@ -102,7 +102,11 @@ def old_copies(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
     if not (old := [replica.id for replica in replicas if replica.forgotten_checkpoint]):
         return
     intact = sum(replica.status == NORMAL and replica.id not in old for replica in replicas)
-    if intact < terms.quorums.quorum or stalled_seconds(replicas, terms) is not None:
+    if len(old) > terms.quorums.faults:  # they may go on with a history of their own, which a later transfer replaces
+        remedy = (
+            f"stop all replicas now, keep all folders, and follow disaster recovery in {MANUAL}/operations/trouble.md"
+        )
+    elif intact < terms.quorums.quorum or stalled_seconds(replicas, terms) is not None:
         remedy = f"keep all folders, and follow disaster recovery in {MANUAL}/operations/trouble.md if this lasts"
     else:
         remedy = "stop each in turn, run `quorate recover` on its folder, and start it"

@@ -13,7 +13,7 @@ from typing import Final
 
 from quorate.backup.file import BackupReader
 from quorate.backup.history.parts import Part, open_part, read_part
-from quorate.backup.history.verified import VerifiedFiles, forget_verified
+from quorate.backup.history.verified import VerifiedFiles
 from quorate.backup.rotation import FULL, files_in
 from quorate.backup.verification import Anchor, OtherCluster, anchor_at, anchor_of
 from quorate.errors import BackupRefused, ConfigurationError
@@ -62,19 +62,24 @@ class Archive:
                 self._foreign.add(path)
             except (BackupRefused, ConfigurationError) as error:
                 self._problems[path] = str(error)
-                if verified is None:  # decay changes neither size nor time, so `quorate backup` would not notice it
-                    forget_verified(folder, anchor.configuration)
 
     def _add(self, part: Part) -> None:
         if self.spans and self.spans[-1][-1].end == part.start:
-            self.spans[-1].append(part)
+            self.spans[-1].append(part._replace(timeline=self.spans[-1][0].timeline))
         elif part.is_full:
-            self.spans.append([part])
+            self.spans.append([part._replace(timeline=self._timeline_of(part))])
         elif not self.parts or part.start != self.parts[-1].end:  # one message for a whole run of increments
             self._problems[part.path] = (
                 f"{part.path}: no usable file ends at batch {part.start.number}, where it begins"
             )
         self.parts.append(part)
+
+    def _timeline_of(self, base: Part) -> str:
+        """Replicas that all return to snapshots keep their incarnation, but begin another history."""
+        before = [span[-1] for span in self.spans if span[-1].end.incarnation == base.end.incarnation]
+        if not before:
+            return base.end.incarnation
+        return before[-1].timeline if before[-1].end.number < base.end.number else base.end.seed[:16].hex()
 
     @property
     def problems(self) -> list[str]:
@@ -92,9 +97,9 @@ class Archive:
         ]
 
     @property
-    def incarnations(self) -> list[str]:
+    def timelines(self) -> list[str]:
         """Those of the spans, oldest first."""
-        return list(dict.fromkeys(span[0].end.incarnation for span in self.spans))
+        return list(dict.fromkeys(span[0].timeline for span in self.spans))
 
     def latest(self) -> Span:
         """Return the last full backup and all files after it. Raises BackupRefused unless they form one span."""

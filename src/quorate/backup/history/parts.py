@@ -45,6 +45,8 @@ class Part(NamedTuple):
     """The class versions whose source it has."""
     needs: frozenset[str]
     """The class versions that a restore needs. They are known only if all its bytes were read."""
+    timeline: str = ""
+    """Names its history in positions; `Archive` sets it. It is the incarnation, unless that has used numbers twice."""
 
     @property
     def is_full(self) -> bool:

@@ -21,20 +21,20 @@ from quorate.errors import ConfigurationError
 _JITTER: Final = 10_000
 """Microseconds by which the clocks of successive primaries may differ without counting as set back."""
 Order = tuple[int, int, int]
-"""Sorts positions: by incarnation, batch and operation."""
+"""Sorts positions: by timeline, batch and operation."""
 
 
 class Position(NamedTuple):
     """The start of a batch, or of one operation in it."""
 
     number: int
-    incarnation: str = ""
-    """The first digits of the incarnation; empty for any."""
+    timeline: str = ""
+    """The first digits of `Part.timeline`; empty for any."""
     place: int | None = None
     """The index of the operation in the batch."""
 
     def __str__(self) -> str:
-        return f"{self.incarnation[:8]}:{self.number}"
+        return f"{self.timeline[:8]}:{self.number}"
 
 
 def time_of(batch: OpenBatch, agreed: AgreedTime) -> int:
@@ -48,8 +48,8 @@ def position_at(archive: Archive, time: int) -> Position:
     position that it cannot restore either. Raises ConfigurationError if the time occurred twice."""
     found, last_reading = crossings(_clock_readings(archive, time), time)
     if last_reading < time and (not found or time <= time_ns() // 1000):
-        end = archive.spans[-1][-1].end
-        found.append(Position(end.number + 2, end.incarnation))
+        last = archive.spans[-1][-1]
+        found.append(Position(last.end.number + 2, last.timeline))
     if len(found) > 1:
         places = (str(one) if spans_at(archive, one) else "a batch that the folder lacks" for one in found)
         raise ConfigurationError(
@@ -81,7 +81,7 @@ def crossings(readings: Iterable[tuple[Position, int]], time: int) -> tuple[list
 def _clock_readings(archive: Archive, time: int) -> Iterator[tuple[Position, int]]:
     """Yield the time at the end of each file, and that of each batch in the increments that may have *time*."""
     for span in archive.spans:
-        yield Position(span[0].end.number, span[0].end.incarnation), span[0].time
+        yield Position(span[0].end.number, span[0].timeline), span[0].time
         for before, part in (pair for pair in pairwise(span) if not pair[1].is_full):
             # A step back of more than AHEAD_MAX shows at the end of the file, unless the clocks have caught up since
             # (TIME-3). That takes longer than the step.
@@ -89,7 +89,7 @@ def _clock_readings(archive: Archive, time: int) -> Iterator[tuple[Position, int
             if part.resets or part.agreed_time.proposed or lowest <= time <= part.time:
                 yield from _readings_in(archive, before, part)
             else:
-                yield Position(part.end.number, part.end.incarnation), part.time
+                yield Position(part.end.number, part.timeline), part.time
 
 
 def _readings_in(archive: Archive, before: Part, part: Part) -> Iterator[tuple[Position, int]]:
@@ -100,7 +100,7 @@ def _readings_in(archive: Archive, before: Part, part: Part) -> Iterator[tuple[P
             agreed = agreed.after(batch.time, reader.tables.state_format)
             agreed = agreed.reset() if number in part.resets else agreed
             if batch.time:  # the null request has none
-                yield Position(number, part.end.incarnation), time_of(batch, agreed)
+                yield Position(number, part.timeline), time_of(batch, agreed)
         if agreed != part.agreed_time:
             raise reader.refused("the times of its batches cannot be computed: give a position instead")
 
@@ -110,10 +110,10 @@ def spans_at(archive: Archive, position: Position) -> list[Span]:
     spans: list[Span] = [
         span
         for span in archive.spans
-        if span[0].end.incarnation.startswith(position.incarnation)
+        if span[0].timeline.startswith(position.timeline)
         and span[0].end.number < position.number <= span[-1].end.number + 1
     ]
-    if len(choices := sorted({str(Position(position.number, span[0].end.incarnation)) for span in spans})) > 1:
+    if len(choices := sorted({str(Position(position.number, span[0].timeline)) for span in spans})) > 1:
         raise ConfigurationError(f"after a restore, that moment is in several histories: write {' or '.join(choices)}")
     return spans
 
@@ -126,9 +126,9 @@ def files_between(span: Span, first: int, last: int) -> Span:
 
 def position_after(part: Part) -> Position:
     """Return the position of the batch that follows a file."""
-    return Position(part.end.number + 1, part.end.incarnation)
+    return Position(part.end.number + 1, part.timeline)
 
 
 def order_of(archive: Archive, position: Position) -> Order:
-    """Return the sort key of a position that names its whole incarnation."""
-    return archive.incarnations.index(position.incarnation), position.number, position.place or 0
+    """Return the sort key of a position that names its whole timeline."""
+    return archive.timelines.index(position.timeline), position.number, position.place or 0

@@ -14,6 +14,7 @@ from msgspec import DecodeError, msgpack
 
 import quorate
 from quorate.backup.history.parts import Part
+from quorate.backup.rotation import verified_path
 from quorate.backup.verification import OtherCluster
 from quorate.config import ClusterConfiguration
 from quorate.errors import BackupRefused
@@ -26,7 +27,7 @@ class VerifiedFiles:
     """The record in *folder*. It starts empty if it is unreadable, or was made with other keys or another release."""
 
     def __init__(self, folder: Path, configuration: ClusterConfiguration) -> None:
-        self._path: Final = _path_in(folder, configuration)
+        self._path: Final = verified_path(folder, configuration.cluster_id)
         self._judge: Final = f"{quorate.__version__} {configuration.incarnation}"
         self._verdicts: _Verdicts = {}
         with suppress(OSError, DecodeError, KeyError):
@@ -54,16 +55,6 @@ class VerifiedFiles:
         with suppress(OSError):
             self._path.unlink(missing_ok=True)  # it may be another user's
             self._path.write_bytes(msgpack.encode({self._judge: kept}, enc_hook=lambda path: path.name))
-
-
-def forget_verified(folder: Path, configuration: ClusterConfiguration) -> None:
-    """Have the next backup read all files again, if this user may write to the folder."""
-    with suppress(OSError):
-        _path_in(folder, configuration).unlink()
-
-
-def _path_in(folder: Path, configuration: ClusterConfiguration) -> Path:
-    return folder / f".{configuration.cluster_id[:8]}.verified"
 
 
 def _key_of(path: Path) -> tuple[str, int, int]:

@@ -48,16 +48,16 @@ def parse_moment(text: str) -> Moment:
 
 
 def position_of(archive: Archive, moment: Moment) -> Position:
-    """Return a moment as a position with its whole incarnation. A time may lie outside the folder's spans."""
+    """Return a moment as a position with its whole timeline. A time may lie outside the folder's spans."""
     if not isinstance(moment, Position):
         return position_at(archive, moment)
-    return moment._replace(incarnation=span_until(archive, moment)[0].end.incarnation)
+    return moment._replace(timeline=span_until(archive, moment)[0].timeline)
 
 
 def ends_before(archive: Archive, position: Position) -> bool:
     """Whether the folder's history does not reach up to a position yet."""
     following = position_after(archive.spans[-1][-1])
-    return following.incarnation.startswith(position.incarnation) and position.number > following.number
+    return following.timeline.startswith(position.timeline) and position.number > following.number
 
 
 def span_until(archive: Archive, position: Position, *, with_its_batch: bool = False) -> Span:
