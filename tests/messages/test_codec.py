@@ -57,8 +57,9 @@ def test_a_message_with_more_than_its_fields_is_none(message: Message, more: obj
     """What was signed says no more than what is read; also deep inside."""
     fields = msgspec.msgpack.decode(encode(message))
     assert decode(msgspec.msgpack.encode(fields)) == message
+    with_defaults = msgspec.msgpack.decode(msgspec.msgpack.encode(message))  # `encode` omits round 0 of a STUCK
     with pytest.raises(MalformedMessage):
-        decode(msgspec.msgpack.encode([*fields, more]))
+        decode(msgspec.msgpack.encode([*with_defaults, more]))
     for place, field in enumerate(fields):
         if isinstance(field, list) and field and isinstance(field[0], list):
             inside = [*fields[:place], [[*field[0], b""], *field[1:]], *fields[place + 1 :]]
