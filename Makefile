@@ -58,7 +58,7 @@ FOR_TESTS := $(VENV)/.tests-compiled packages-for-test
 test: $(FOR_TESTS)  ## Lint, types and the quick tests, in about six minutes; ARGS goes to pytest.
 	@$(call with_native,$(PROFILE)) $(PYTEST) --tier quick $(ARGS)
 
-test-full: $(FOR_TESTS)  ## The rest of CI: clippy, costly tests with overflow checks, other Pythons, and the manual's site.
+test-full: $(FOR_TESTS) $(GENERATORS)/.python  ## The rest of CI: clippy, costly tests with overflow checks, other Pythons, and the manual's site.
 ifeq ($(ARGS),)
 	@$(call with_native,checked) $(MAKE) --no-print-directory --jobs 2 $(PASSES)
 else
@@ -70,7 +70,7 @@ PASSES := test-with-clusters site test-without-native test-on-debian-python test
 .PHONY: $(PASSES)
 
 test-with-clusters: WORKERS = 2
-test-with-clusters: $(GENERATORS)/.python
+test-with-clusters:
 	@set -o pipefail; $(PYTEST) --tier full -m processes --durations 10 2>&1 | while IFS= read -r line; do echo "clusters: $$line"; done
 
 test-without-clusters: WORKERS = $$(($(CORES) < 4 ? $(CORES) : 4))
