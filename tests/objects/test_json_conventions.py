@@ -9,7 +9,6 @@ from typing import Annotated, Any, Literal, NamedTuple
 
 import msgspec
 import pytest
-from typing_extensions import TypedDict
 
 import quorate
 from quorate.objects.calls import Returned, decode_answer
@@ -19,6 +18,7 @@ from quorate.objects.words import WORDS, parse_word
 from support.objects.replica import Replica
 
 pydantic = pytest.importorskip("pydantic")
+TypedDict = pytest.importorskip("typing_extensions").TypedDict  # pydantic needs it before Python 3.12
 
 Kind = Enum("Kind", {"WHEEL": "wheel"})
 

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable
 from copy import deepcopy
 from functools import cache, partial
-from typing import Annotated, Any, NotRequired, Required, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Final, NotRequired, Required, get_args, get_origin, get_type_hints
 
 import msgspec
 
@@ -28,13 +28,15 @@ def is_pydantic_dataclass(cls: type[Any]) -> bool:
     return dataclasses.is_dataclass(cls) and "__pydantic_validator__" in vars(cls)
 
 
-@cache
-def excluded_fields(cls: type[Any]) -> frozenset[str]:
-    """The fields that pydantic keeps out of a record's JSON. A plain record inside a model may declare them too."""
+def _excluded_fields(cls: type[Any]) -> frozenset[str]:
     declared = [*getattr(cls, "__pydantic_fields__", {}).items()]
     declared += ((one.name, one.default) for one in getattr(cls, "__dataclass_fields__", {}).values())
     declared += ((name, one) for name, hint in field_annotations(cls).items() for one in _metadata_of(hint))
     return frozenset(name for name, one in declared if type(one).__name__ == "FieldInfo" and one.exclude)
+
+
+excluded_fields: Final[Callable[[type], frozenset[str]]] = cache(_excluded_fields)
+"""The fields that pydantic keeps out of a record's JSON. A plain record inside a model may declare them too."""
 
 
 def _metadata_of(hint: Any) -> tuple[Any, ...]:
