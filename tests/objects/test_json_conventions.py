@@ -64,6 +64,25 @@ class Invoice(pydantic.BaseModel):
     amount: int = pydantic.Field(alias="net")
 
 
+class Item(pydantic.BaseModel):
+    unit_price: int = pydantic.Field(0, alias="unitPrice")
+
+    def __init__(self, **data):
+        super().__init__(**data)
+
+
+class Cart(pydantic.BaseModel):
+    items: list[Item]
+    is_free: bool = pydantic.Field(False, alias="isFree")
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def _add_postage(cls, data):
+        if data.get("isFree"):
+            raise ValueError("nothing is free")
+        return data | {"items": data["items"] or [{"unitPrice": 5}]}
+
+
 @dataclass
 class Card:
     holder: str
@@ -128,6 +147,12 @@ class Till:
     def invoice(self, invoice: Invoice) -> list[int]:
         return [invoice.gross, invoice.amount]
 
+    def cart(self, cart: Cart) -> list[int]:
+        return [item.unit_price for item in cart.items]
+
+    def either(self) -> Invoice | Notes:
+        return {"public": "a", "private": "hidden"}
+
     def wallet(self) -> Wallet:
         return Wallet(card=Card("ann", "hidden", "hidden"), notes={"public": "a", "private": "hidden"})
 
@@ -180,8 +205,16 @@ def test_an_alias_may_be_the_name_of_another_field(invoice):
     assert call_till("invoice", invoice=invoice) == [119, 100]
 
 
+@pytest.mark.parametrize(("price", "is_free"), [("unitPrice", "isFree"), ("unit_price", "is_free")])
+def test_a_models_own_code_sees_its_aliases(price, is_free):
+    assert call_till("cart", cart={"items": [{price: 7}]}) == [7]
+    assert call_till("cart", cart={"items": []}) == [5]
+    assert "nothing is free" in str(call_till("cart", cart={"items": [], is_free: True}))
+
+
 def test_fields_are_excluded_from_the_records_inside_a_model():
     assert call_till("wallet") == Till.wallet(None).model_dump()
+    assert call_till("either") == {"public": "a"}
 
 
 @pytest.mark.parametrize("method", ["echo", "untyped", "refuse"])
@@ -199,10 +232,10 @@ def test_an_excluded_field_is_sent_only_by_an_older_version(replica, method, act
 def test_an_invalid_argument_has_each_place_and_cause(replica):
     error = call(replica, "echo", file={"size_bytes": 9999, "tags": ["a", "B"]})
     assert {one["place"]: (one["type"], one["context"]) for one in error["errors"]} == {
-        "file.size_bytes": ("less_than_equal", {"le": 4096}),
+        "file.sizeBytes": ("less_than_equal", {"le": 4096}),
         "file.tags[*]": ("string_pattern_mismatch", {"pattern": "^[a-z]+$"}),
     }
-    assert "less_than_equal, le: 4096 - at `file.size_bytes`" in error["message"]
+    assert "less_than_equal, le: 4096 - at `file.sizeBytes`" in error["message"]
     error = call(replica, "echo", file={"size_bytes": 1, "tags": ["a", 2]})
     assert error["errors"] == [{"place": "file.tags[1]", "message": "Expected `str`, got a number"}]
 

@@ -88,6 +88,9 @@ class _Converter:
         if isinstance(value, StandIn):
             return member_name(value) or self._instance(value, [one for one in options if isinstance(one, Record)])
         if isinstance(value, Mapping):
+            for cls in (one.cls for one in options if self._hides_excluded and isinstance(one, Record)):
+                hidden = excluded_fields(cls) if issubclass(cls, dict) else ()
+                value = {key: one for key, one in value.items() if key not in hidden}
             return self._mapping(value, next((one for one in options if isinstance(one, Dictionary | Record)), ANY))
         if not isinstance(value, Sequence | Set) or isinstance(value, str | bytes | bytearray | memoryview):
             return _scalar(value)
@@ -104,8 +107,6 @@ class _Converter:
     def _mapping(self, value: Mapping[Any, Any], declared: Type) -> Any:
         of_key, of_value = declared.parts or (ANY, ANY)
         fields = declared.fields if isinstance(declared, Record) else {}
-        if self._hides_excluded and isinstance(declared, Record):
-            value = {key: one for key, one in value.items() if key not in excluded_fields(declared.cls)}
         pairs = [
             [self.convert(key, of_key), self.convert(one, fields.get(key, of_value))] for key, one in value.items()
         ]

@@ -41,7 +41,7 @@ from quorate.objects.values.hints import (
     Type,
 )
 from quorate.objects.values.instances import layout_of
-from quorate.objects.values.records import allows_extras, field_aliases, is_model, is_pydantic_dataclass
+from quorate.objects.values.records import allows_extras, field_aliases, input_names, is_model, is_pydantic_dataclass
 
 PLACE: Final = "__quorate_place__"
 """The attribute of an exception with the path of the refused value, and the cause if the message has more than that."""
@@ -248,16 +248,19 @@ def constructor_parameters(record: Record) -> dict[str, str]:
 
 def _construct(record: Record, fields: dict[str, Any]) -> Any:
     cls, parameters, layout = record.cls, constructor_parameters(record), layout_of(record.cls)
-    is_plain = has_feature(features.PLAIN_JSON)
+    # A pydantic class's constructor and validators expect its aliases, and would ignore the fields' names.
+    uses_aliases = (is_model(cls) or is_pydantic_dataclass(cls)) and has_feature(features.PLAIN_JSON)
+    names = input_names(cls) if uses_aliases else {}
+    by_name = True if not uses_aliases or None in names.values() else None
     if layout is not None and is_model(cls):
         if layout.validate is None:  # it would read this replica's clock
             return record.adapt(fields)
-        given = fields.get("root") if cls.__pydantic_root_model__ else fields
-        return cls.model_validate(given, by_name=True, by_alias=False if is_plain else None)
-    arguments = {parameters[name]: value for name, value in fields.items() if name in parameters}
-    if is_plain and is_pydantic_dataclass(cls):  # its constructor would ignore the name of a field that has an alias
+        given = {names.get(name) or name: value for name, value in fields.items()}
+        return cls.model_validate(fields.get("root") if cls.__pydantic_root_model__ else given, by_name=by_name)
+    arguments = {names.get(name) or parameters[name]: value for name, value in fields.items() if name in parameters}
+    if uses_aliases and by_name:  # its constructor has no such option
         made, keywords = object.__new__(cls), sys.modules["pydantic_core"].ArgsKwargs((), arguments)
-        cls.__pydantic_validator__.validate_python(keywords, self_instance=made, by_name=True, by_alias=False)
+        cls.__pydantic_validator__.validate_python(keywords, self_instance=made, by_name=True)
     else:
         made = cls(**arguments)
     for name in (name for name in fields if name not in parameters):

@@ -56,6 +56,17 @@ def field_aliases(cls: type[Any]) -> dict[str, str | None]:
     return aliases
 
 
+def input_names(cls: type[Any]) -> dict[str, str | None]:
+    """The name under which a pydantic class expects each field that has an alias. It is None for an `AliasPath`."""
+    config = cls.model_config if is_model(cls) else cls.__pydantic_config__
+    aliases = {name: field.validation_alias for name, field in cls.__pydantic_fields__.items()}
+    return {
+        name: next((one for one in getattr(alias, "choices", [alias]) if type(one) is str), None)
+        for name, alias in aliases.items()
+        if alias is not None and config.get("validate_by_alias", True)
+    }
+
+
 def field_annotations(cls: type[Any]) -> dict[str, Any]:
     """The annotations of a record's fields, with their metadata. A pydantic `Field` counts as metadata."""
     if is_model(cls):
