@@ -417,7 +417,7 @@ def have_types(values: Iterable[Any], types: frozenset[type]) -> bool:
     """`quorate.objects.values.typed.have_types_in_python`."""
 
 class DirectCalls:
-    """Calls methods of replicated objects for `quorate.services.objects.ObjectsService`."""
+    """Calls methods of replicated objects for `quorate.objects.engine.service.ObjectsService`."""
 
     def __init__(
         self,

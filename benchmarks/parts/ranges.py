@@ -14,8 +14,8 @@ from benchmarks.rounds import Options, Rows, alternate
 from quorate.core.ports import Context
 from quorate.objects.calls import Returned, decode_answer
 from quorate.objects.classes import kind_of
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.json_calls import encode_call
-from quorate.services.objects import ObjectsService
 
 _SMALL: Final = 1000
 _CALLS: Final = 200

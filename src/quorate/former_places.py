@@ -22,6 +22,7 @@ def _moved(old_package: str, new_package: str, modules: str) -> dict[str, str]:
 
 PLACES: Final = {
     "quorate.services.redis": "quorate.redis.engine",
+    "quorate.services.objects": "quorate.objects.engine.service",
     "quorate.gateways.resp": "quorate.redis.gateway",
     "quorate.gateways.large": "quorate.redis.gateway.large",
     "quorate.rdb": "quorate.redis.rdb",

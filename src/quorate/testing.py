@@ -36,6 +36,7 @@ from quorate.messages.members import Member
 from quorate.objects.classes import NAMES, kind_of, kinds_in
 from quorate.objects.code.agreed_values import PATCHES
 from quorate.objects.code.environment import environment
+from quorate.objects.engine.service import ObjectsService, service_of
 from quorate.objects.inspection import PAGE_DEFAULT, SHOW
 from quorate.objects.opened import (
     Pending,
@@ -53,7 +54,6 @@ from quorate.objects.tracebacks import LocalAnswer
 from quorate.objects.values.forms import FORMS
 from quorate.services.double_execution import Step, find_differences
 from quorate.services.loading import with_settings
-from quorate.services.objects import ObjectsService, service_of
 
 __all__ = ["LocalCluster", "TimerFailed"]
 
@@ -99,9 +99,8 @@ class _Service(ObjectsService):
         found = [*kinds_in(getattr(module, "__dict__", {})).values(), *own]
         classes = self._classes | dict.fromkeys(kind.cls for kind in found)
         service_of(getattr(module, "__name__", ""), {kind.full_name: kind for kind in found})  # validates the classes
-        self._classes, self._kinds = classes, kinds_in({str(number): cls for number, cls in enumerate(classes)})
-        self._served = None
-        self._note_force(0)
+        self._classes = classes
+        self.active.replace_classes(kinds_in({str(number): cls for number, cls in enumerate(classes)}))
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         answer = LocalAnswer(super()._raised(error, index, has_types, state_format))
@@ -112,14 +111,14 @@ class _Service(ObjectsService):
         """Replay steps to find non-determinism, unless all classes are built in."""
         return (
             []
-            if all(kind.is_built_in for kind in self._kinds.values())
-            else find_differences(self._kinds, steps, self.authority)
+            if all(kind.is_built_in for kind in self.active.kinds.values())
+            else find_differences(self.active.kinds, steps, self.authority)
         )
 
     def allow_patches(self) -> None:
         """Accept changes made to classes since the last call, such as a test's monkeypatches."""
-        if self._served is not None:
-            self._served[1].class_values.accept_changes()
+        if self.active.served is not None:
+            self.active.served.class_values.accept_changes()
 
 
 @contextmanager

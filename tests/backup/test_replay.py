@@ -19,8 +19,8 @@ from quorate.messages.records import Forget
 from quorate.messages.tree import NodeKind
 from quorate.objects.calls import Call, encode
 from quorate.objects.classes import kind_of
+from quorate.objects.engine.service import service_of
 from quorate.redis.engine import RedisService
-from quorate.services.objects import service_of
 from support.core.group import Group
 from support.core.redis_group import operation
 from support.core.services import objects

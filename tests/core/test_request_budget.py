@@ -15,10 +15,10 @@ from quorate.files import tools as files
 from quorate.files.engine.service import FileService
 from quorate.objects.calls import Call, encode
 from quorate.objects.classes import kind_of
+from quorate.objects.engine.service import ObjectsService
 from quorate.redis.engine import RedisService
 from quorate.services.conformance.plan import Plan, Step
 from quorate.services.conformance.trial import Trial
-from quorate.services.objects import ObjectsService
 from support.core.group import Group
 from support.core.redis_group import operation
 from support.core.services import Blocks, fastest, objects, sample_redis

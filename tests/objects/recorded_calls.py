@@ -11,7 +11,7 @@ from quorate import batteries
 from quorate.core.ports import Context
 from quorate.objects.calls import Call
 from quorate.objects.classes import kinds_in
-from quorate.services.objects import ObjectsService
+from quorate.objects.engine.service import ObjectsService
 
 METHODS = {
     "Lock": ["acquire s", "acquire s", "renew n s", "release n", "available", "hold", "acquire s n", "__enter__"],

@@ -14,8 +14,8 @@ import quorate
 from quorate.core.ports import Context
 from quorate.objects.calls import WITH_TYPES, Call, encode_plain
 from quorate.objects.classes import DELETE, FIELDS, kind_of
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.values import codec
-from quorate.services.objects import ObjectsService
 from support.needs import needs_native
 
 pytestmark = needs_native
@@ -158,7 +158,7 @@ def call(kind, name, method, arguments):
 
 def service(is_compiled: bool) -> ObjectsService:
     kinds = {kind.name: kind for kind in map(kind_of, (Desk, Counter, Diver))}
-    with patch("quorate.services.objects.native", SimpleNamespace(is_used=is_compiled)):
+    with patch("quorate.objects.engine.service.native", SimpleNamespace(is_used=is_compiled)):
         return ObjectsService(kinds)
 
 

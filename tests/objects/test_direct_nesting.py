@@ -13,8 +13,8 @@ from quorate.core.ports import Context
 from quorate.objects.calls import WITH_TYPES, Call, RaisedWithTypes, decode_answer, encode_plain
 from quorate.objects.checks.module_values import ModuleValues
 from quorate.objects.classes import kind_of
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.values import codec
-from quorate.services.objects import ObjectsService
 from support.needs import needs_native
 
 pytestmark = needs_native

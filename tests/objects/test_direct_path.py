@@ -19,10 +19,10 @@ from quorate.core.ports import Context
 from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, decode_answer, encode_plain
 from quorate.objects.checks.module_values import ModuleValues
 from quorate.objects.classes import kind_of
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.output import OUTPUT
 from quorate.objects.surroundings import current_surroundings
 from quorate.objects.values import codec
-from quorate.services.objects import ObjectsService
 from support.needs import needs_native
 
 pytestmark = needs_native

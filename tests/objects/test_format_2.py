@@ -24,12 +24,13 @@ from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects.calls import decode_answer
 from quorate.objects.classes import kind_of
+from quorate.objects.engine.active_version import VERSION_KEY
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.evolution.losses import losses_of_upgrade
 from quorate.objects.evolution.migrations import Catalogue, updated
 from quorate.objects.opened import results_of, written
 from quorate.objects.rows import MemoryRows
 from quorate.objects.served import Served
-from quorate.services.objects import VERSION_KEY, ObjectsService
 from support.objects.replica import Replica
 
 STEPS = msgspec.msgpack.decode(lzma.decompress(shop.RECORD.read_bytes()))

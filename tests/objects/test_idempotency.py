@@ -11,12 +11,12 @@ from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.messages.access import Grant
 from quorate.objects import outcomes
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.idempotency import KEYED, with_key
 from quorate.objects.json_calls import encode_call
 from quorate.objects.naming import targets_of
 from quorate.proofs.readable import describe_exchange
 from quorate.services.loading import with_settings
-from quorate.services.objects import ObjectsService
 
 ADD = encode_call("quorate.Counter", "n", "add", {})
 

@@ -9,7 +9,7 @@ import quorate
 from quorate.core.ports import Context
 from quorate.objects.calls import Call, Raised, decode_answer, encode
 from quorate.objects.classes import kind_of
-from quorate.services.objects import ObjectsService
+from quorate.objects.engine.service import ObjectsService
 
 CONTEXT = Context(b"c" * 32, 1, bytes(32), 1)
 

@@ -12,9 +12,9 @@ from quorate.messages.access import STATE_FORMAT
 from quorate.objects import penalties
 from quorate.objects.calls import JSON_SUFFIX, Returned, decode_answer
 from quorate.objects.classes import kind_of
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.idempotency import with_key
 from quorate.objects.json_calls import describe_error, encode_call
-from quorate.services.objects import ObjectsService
 
 MINUTE = timedelta(minutes=1) // timedelta(microseconds=1)
 OFFENDER, OTHER = b"a" * 32, b"b" * 32

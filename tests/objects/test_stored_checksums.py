@@ -7,7 +7,7 @@ import quorate
 from quorate.core.ports import Context
 from quorate.objects.calls import Call, encode, encode_all
 from quorate.objects.classes import kinds_in
-from quorate.services.objects import ObjectsService
+from quorate.objects.engine.service import ObjectsService
 
 
 @quorate.replicated

@@ -11,8 +11,8 @@ from quorate.backup.gathering import digest_of, nodes_of
 from quorate.core.ports import Context
 from quorate.messages.tree import NodeKind
 from quorate.objects import timers
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.rows import MemoryRows
-from quorate.services.objects import ObjectsService
 from support.objects.replica import Replica
 
 

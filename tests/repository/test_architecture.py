@@ -14,6 +14,10 @@ from support.without_linux import LINUX_ONLY
 SOURCE = Path(__file__).parents[2] / "src" / "quorate"
 FILES = sorted(SOURCE.rglob("*.py"))
 
+SERVICE_BASES = ("services.registry", "services.table")
+INNER_PARTS = {"objects.engine": "services", **dict.fromkeys(SERVICE_BASES, "services")}
+"""Modules with rules of their own, and the part with which others may import them."""
+
 MAY_IMPORT: dict[str, set[str]] = {
     # The pure centre. Arrows point inward only.
     "errors": set(),
@@ -39,6 +43,10 @@ MAY_IMPORT: dict[str, set[str]] = {
     "state": {"errors", "messages", "native"},
     "storage": {"config", "errors", "messages", "native"},
     "store": {"errors", "messages"},
+    # What a service is built on. The rest of `services` loads services, among them classes.
+    "services.registry": {"errors", "messages"},
+    "services.table": {"core", "messages", "state"},
+    "objects.engine": {"config", "core", "errors", "messages", "native", "objects", "state", *SERVICE_BASES},
     "services": {
         *("config", "core", "errors", "messages", "native", "objects", "service_import"),
         *("state", "store"),
@@ -197,7 +205,7 @@ CORE_PORTS = {"ports", "quorum"}
 MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "auth": CORE_PORTS,
     "net": CORE_PORTS,
-    "services": CORE_PORTS,
+    **dict.fromkeys(["services", *INNER_PARTS], CORE_PORTS),
     "redis.engine": CORE_PORTS,
     "files.engine": CORE_PORTS,
     "client": {*CORE_PORTS, "estimates"},
@@ -276,7 +284,7 @@ def part_of(path: Path) -> str:
 def part_named(names: Sequence[str]) -> str:
     """The part of a module: `core`, or one of the laboratory's or a service's, as `lab.sim`."""
     is_divided = names[0] in ("lab", "redis", "files") and names[1:2] not in ([], ("__init__",))
-    return ".".join(names[:2]) if is_divided else names[0]
+    return ".".join(names[:2]) if is_divided or ".".join(names[:2]) in INNER_PARTS else names[0]
 
 
 @cache
@@ -314,7 +322,8 @@ def test_arrows_point_inward() -> None:
     for path in FILES:
         part = part_of(path)
         for module in of_package(path):
-            is_allowed = part_named(module) in MAY_IMPORT[part] | COMMON | {part}
+            imported = part_named(module)
+            is_allowed = {imported, INNER_PARTS.get(imported)} & (MAY_IMPORT[part] | COMMON | {part})
             assert is_allowed, f"{name_of(path)} imports quorate.{'.'.join(module)}"
 
 

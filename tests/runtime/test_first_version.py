@@ -15,12 +15,12 @@ from quorate.config import Settings
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.objects.code.archive import version_of
 from quorate.objects.code.versions import stage
+from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.disk.durability import find, let_recover, storage_of
 from quorate.runtime.hand_over import hand_over
 from quorate.runtime.lifetime import mark_started
 from quorate.runtime.moving import unwrapped
-from quorate.services.objects import ObjectsService
 from quorate.storage.conditions import CONDITIONS_FILE
 
 SOURCE = "import quorate\n\n@quorate.replicated\nclass Box:\n    size: int = {}\n"

@@ -26,13 +26,13 @@ from quorate.messages import access as op
 from quorate.messages.members import encode_members
 from quorate.objects import calls
 from quorate.objects.classes import kinds_in
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.methods import Method
 from quorate.objects.opened import deletion, open_object, perform
 from quorate.objects.values import codec
 from quorate.redis.engine import operation as redis
 from quorate.redis.engine import pieces, script_access
 from quorate.redis.engine.service import RedisService
-from quorate.services.objects import ObjectsService
 from support.core.compiled import BOTH_RULES
 from support.core.group import Group, key_pair
 from support.core.redis_group import operation as commands

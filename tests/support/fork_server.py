@@ -37,7 +37,7 @@ WITH_COMMON_HASH_SEED = {
 PRELOADED = (
     *("cli.main", "cli.up", "cli.replica", "cli.gateway", "cli.backup", "cli.member", "cli.invoke", "cli.founding"),
     *("cli.settings", "cli.client", "cli.upgrade", "cli.status", "cli.doctor", "cli.init", "batteries"),
-    *("redis.engine.service", "redis.gateway.server", "services.objects", "files.engine.service"),
+    *("redis.engine.service", "redis.gateway.server", "objects.engine.service", "files.engine.service"),
 )
 READ_AT_RUN_TIME = {
     *("PYTEST_CURRENT_TEST", "QUORATE_DIR", "QUORATE_PARENT", "QUORATE_NATIVE_TOLD"),

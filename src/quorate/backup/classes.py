@@ -33,11 +33,12 @@ from quorate.objects.code.archive import (
     write_sources,
 )
 from quorate.objects.code.sources import is_whole, root_of, split, whole_source
+from quorate.objects.engine.active_version import VERSION_KEY
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.evolution.migrations import CATALOGUE
 from quorate.service_import import search_current_folder
 from quorate.services.loading import has_versions as has_versions
 from quorate.services.loading import source_of
-from quorate.services.objects import VERSION_KEY, ObjectsService
 from quorate.services.upgrades import versions_named_in
 
 UNKNOWN_VERSION: Final = "unknown"

@@ -37,6 +37,7 @@ from quorate.folders.folder import KEY_FILE, REPLICA_FILE, ReplicaFolder, identi
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, StableRecord
 from quorate.messages.skips import Skip, merged
+from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.attempts import DEATHS_MAX, read_notes
 from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
 from quorate.runtime.disk.history import first_version_of
@@ -48,7 +49,6 @@ from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.lifetime import LOCK_FILE, has_started, hold_folder
 from quorate.services.emptying import emptied, move_into
 from quorate.services.loading import load_service
-from quorate.services.objects import ObjectsService
 from quorate.services.store import tree_of
 from quorate.storage.state import StateLog
 from quorate.storage.votes import VOTES_FILE

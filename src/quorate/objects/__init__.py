@@ -12,8 +12,9 @@ Serialization:
 - `values`: the codec, type annotations, and equality of Map keys.
 - `calls`, `exceptions`: the wire format of calls, answers and exceptions.
 
-The replica's side, used by `quorate.services.objects`:
+The replica's side:
 
+- `engine`: the service, with its active version and its ticks.
 - `execution` runs an operation on the classes of `served`. `direct` is the native fast path.
 - `stored`, `rows`, `names`, `timers`: the layout of the state.
 - `code`: stored code versions. `evolution`: migrations between them. `checks`: determinism checks.

@@ -26,6 +26,7 @@ from quorate.net.framing import results_max
 from quorate.net.links import Dialer, Identity, LinkLimits, Listener, Rate, listen
 from quorate.net.tls import Credentials, credentials_of
 from quorate.net.waiting import LOG_SECONDS, wait_for_address
+from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.assembly import Assembly, Fittings, FrozenFittings
 from quorate.runtime.disk.durability import let_recover
 from quorate.runtime.disk.file_watch import FileWatch
@@ -50,7 +51,6 @@ from quorate.runtime.moving import keep_trying, keeps_service, probe_unconnected
 from quorate.runtime.ports import SystemClock
 from quorate.runtime.schedule import Schedule, may_be_spared
 from quorate.runtime.stopping import Stopping
-from quorate.services.objects import ObjectsService
 
 NORMAL: Final = "normal"
 LOST_VOTES: Final = "lost-votes"

@@ -22,9 +22,9 @@ from quorate.host import system
 from quorate.messages.records import Forget, Record
 from quorate.messages.tree import Path
 from quorate.net.alarm import microseconds_now
+from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.changed_leaves import SearchedLeaves
 from quorate.services.emptying import emptied
-from quorate.services.objects import ObjectsService
 from quorate.storage.memory import MemoryJournal
 
 DESCRIPTOR: Final = "QUORATE_HANDED_OVER"

@@ -13,10 +13,10 @@ from quorate.contract.hooks import unwrapped
 from quorate.core.ports import Service
 from quorate.errors import NotReady
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder
+from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.reachability import Reachability
 from quorate.runtime.telemetry import Telemetry
-from quorate.services.objects import ObjectsService
 
 QUIET_US: Final = 3_000_000
 """Grace period before missing links are logged. The first probes take time even in a healthy network."""

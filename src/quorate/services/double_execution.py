@@ -26,11 +26,11 @@ from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.objects.classes import Kind
 from quorate.objects.code.environment import set_portable
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.naming import Fields, Target, targets_of
 from quorate.objects.rows import ChangedRows
 from quorate.objects.served import Served
 from quorate.objects.timers import Timer
-from quorate.services.objects import ObjectsService
 
 _Result = TypeVar("_Result")
 _STEP_SECONDS_MAX: Final = 60
@@ -93,15 +93,15 @@ class _Twice(ObjectsService):
     def _execute(self, operation: bytes, context: Context) -> bytes:
         return self._compare(targets_of(operation), partial(super()._execute, operation, context))
 
-    def _fire(self, served: Served, number: int, timer: Timer, context: Context) -> None:
+    def fire(self, served: Served, number: int, timer: Timer, context: Context) -> None:
         target = Target(timer.kind, timer.name, timer.method)
-        self._compare([target], partial(super()._fire, served, number, timer, context))
+        self._compare([target], partial(super().fire, served, number, timer, context))
 
-    def _write(self, rows: ChangedRows) -> None:
+    def write(self, rows: ChangedRows) -> None:
         self._written |= {key: row for key, row in rows.changed.items() if row != self.table.get(key)}
         self._replaced = {key: self.table.get(key) for key in self._written} | self._replaced
         if not self._is_dry:
-            super()._write(rows)
+            super().write(rows)
 
     def next_seed(self, context: Context) -> bytes:
         """Return the same seed for both executions."""

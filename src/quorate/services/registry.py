@@ -23,7 +23,7 @@ FILES: Final = "quorate.files"
 BUILT_IN: Final = {
     "redis": "quorate.redis",
     "counter": "quorate.services.counter",
-    "objects": "quorate.services.objects",
+    "objects": "quorate.objects.engine.service",
     FILES: "quorate.files",
 }
 """The module that has the `DESCRIPTION` of each service, by the service's name in `cluster.toml`."""

@@ -32,8 +32,8 @@ from quorate.objects.calls import Returned, decode_answer
 from quorate.objects.classes import kind_of
 from quorate.objects.code import interception
 from quorate.objects.code.agreed_values import PATCHES
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.json_calls import encode_call
-from quorate.services.objects import ObjectsService
 from quorate.testing import LocalCluster
 from support.clusters import create_for_up
 

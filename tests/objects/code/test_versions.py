@@ -193,13 +193,13 @@ def test_versions_are_kept_beside_the_module(machine: Machine) -> None:
 
 def load_version(machine: Machine) -> None:
     """The version that was edited is none."""
-    machine.service._versions._known.clear()
-    machine.service._versions.kinds(machine.first)
+    machine.service.versions._known.clear()
+    machine.service.versions.kinds(machine.first)
 
 
 def test_a_version_that_was_not_staged_is_not_offered_and_is_kept_once_it_is_used(machine: Machine) -> None:
     """`quorate upgrade` goes by what replicas offer. This file is untried here, and the next edit loses it."""
     machine.path.write_text(SECOND)
     assert _versions_of(machine.service) == [machine.first]
-    machine.service._versions.kinds(second := version_of(SECOND.encode()))
+    machine.service.versions.kinds(second := version_of(SECOND.encode()))
     assert _versions_of(machine.service) == sorted([machine.first, second])

@@ -11,9 +11,9 @@ from objects.like_python import prelude
 from quorate import native
 from quorate.core.ports import Context
 from quorate.objects.classes import SWITCH, kinds_in
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.opened import call_of_service, open_object, perform
 from quorate.services.conformance.walk import leaves_of
-from quorate.services.objects import ObjectsService
 
 QUORATE = {name: getattr(quorate, name) for name in ("Map", "Log", "replicated", "reads", "migration", "open_object")}
 

@@ -3,8 +3,8 @@
 import quorate
 from quorate.compiled_replica import replica_for
 from quorate.objects.classes import kind_of
+from quorate.objects.engine.service import ObjectsService
 from quorate.redis.tools import redis_operation
-from quorate.services.objects import ObjectsService
 from quorate.state import ImmutableCodec
 from quorate.state.table import Table as PythonTable
 from support.core.redis_group import operation

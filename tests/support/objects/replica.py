@@ -10,8 +10,8 @@ import quorate
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects.classes import NAMES, kind_of
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.opened import call_of_all, deletion, open_object, perform
-from quorate.services.objects import ObjectsService
 
 PINNED_MODULES = (
     *("quorate.batteries", "quorate.errors", "quorate.objects.containers", "quorate.objects.hints"),

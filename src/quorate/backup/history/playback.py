@@ -24,8 +24,8 @@ from quorate.core.guard import Skipping
 from quorate.core.log import OpenBatch
 from quorate.core.ports import Service
 from quorate.errors import BackupRefused
+from quorate.objects.engine.service import ObjectsService
 from quorate.services.loading import load_service
-from quorate.services.objects import ObjectsService
 
 
 class Playback:

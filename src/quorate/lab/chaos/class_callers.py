@@ -27,9 +27,9 @@ from quorate.lab.chaos.history import OperationRecord
 from quorate.lab.chaos.workload import BURST_SHARE, PATIENCE_SECONDS, BaseWorkload, patient_among
 from quorate.messages.access import Grant
 from quorate.objects.calls import Call, Returned, decode_answer, decode_calls, encode, encode_plain
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.idempotency import KEEP_SECONDS_MAX, with_key, without_key
 from quorate.services.loading import load_service
-from quorate.services.objects import ObjectsService
 from quorate.services.registry import SHORT_NAMES, describe
 
 CALLS_MAX: Final = 40

@@ -18,6 +18,7 @@ from quorate.host.folder_sync import make_folder, sync_folder
 from quorate.messages.records import KeyRecord, Record, RecoveryRecord, StableRecord
 from quorate.messages.tree import Path as TreePath
 from quorate.net.framing import frame_bytes_max_of
+from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.changed_settings import refuse_unsafe_changes, stored_in
 from quorate.runtime.disk.compiled_writer import CompiledKeeper
 from quorate.runtime.disk.disk_writer import Keeper, PythonKeeper, States
@@ -36,7 +37,6 @@ from quorate.runtime.hand_over import take_over
 from quorate.runtime.lifetime import has_started, mark_started
 from quorate.runtime.open_links import Roster
 from quorate.services.loading import load_service, resume_service
-from quorate.services.objects import ObjectsService
 from quorate.services.store import tree_of
 from quorate.storage.compiled_votes import CompiledJournal
 from quorate.storage.conditions import Conditions, read_conditions

@@ -16,11 +16,11 @@ from typing import Final
 from quorate.contract.hooks import unwrapped
 from quorate.folders.folder import ReplicaFolder
 from quorate.host.folder_sync import make_folder, write_durably
+from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.disk_writer import RETRY_SECONDS, Keeper
 from quorate.runtime.disk.durability import Found, make_place, storage_of
 from quorate.runtime.disk.durable_service import KeptService
 from quorate.runtime.lifetime import MARKER_FILE
-from quorate.services.objects import ObjectsService
 from quorate.storage.conditions import CONDITIONS_FILE
 
 CHECK_SECONDS: Final = 1.0

@@ -29,6 +29,7 @@ from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Ref
 from quorate.net.handshake import NO_HALF, Refusal, names_halves
 from quorate.net.links import Dialer
 from quorate.objects import penalties
+from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.durability import Found
 from quorate.runtime.divergence.recorder import Recorder
 from quorate.runtime.driver import Outlet
@@ -42,7 +43,6 @@ from quorate.runtime.ports import Clock, Link
 from quorate.runtime.proof_handler import ProofHandler
 from quorate.runtime.reception import Refusals
 from quorate.runtime.throttle import Throttle
-from quorate.services.objects import ObjectsService
 
 _NAMES_MAX: Final = 16
 _REPORT_US: Final = 10_000

@@ -19,10 +19,9 @@ from quorate import features, native
 from quorate.config import Settings
 from quorate.contract.authority import Authority
 from quorate.contract.budget import new_budget
-from quorate.contract.call_log import TIMER
 from quorate.contract.hooks import NoPositions, Positions
 from quorate.contract.nesting import call_nested
-from quorate.contract.tracking import EVERYTHING, Tracker, has_own_state
+from quorate.contract.tracking import Tracker, has_own_state
 from quorate.core.ports import Context
 from quorate.errors import CallAborted, ConfigurationError, KeyReused, NotReady, TooManyKeys
 from quorate.messages.access import STATE_FORMAT
@@ -40,13 +39,13 @@ from quorate.objects.calls import (
     encode_plain,
 )
 from quorate.objects.checks.samples import sample_call
-from quorate.objects.classes import VERSION, Kind
-from quorate.objects.code.environment import set_portable
+from quorate.objects.classes import Kind
 from quorate.objects.code.versions import Versions
 from quorate.objects.direct import Request, begin_request, is_exempt, plans_of
+from quorate.objects.engine import ticks
+from quorate.objects.engine.active_version import TOKEN_FLOOR_KEY, VERSION_KEY, ActiveVersion
 from quorate.objects.evolution import indexing
-from quorate.objects.evolution.losses import losses_of_upgrade
-from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
+from quorate.objects.evolution.migrations import CATALOGUE, read_catalogue
 from quorate.objects.evolution.outdated import is_outdated
 from quorate.objects.exceptions import write_exception
 from quorate.objects.execution import ROW_WORK, Execution, method_of
@@ -56,7 +55,7 @@ from quorate.objects.growth import no_space, outgrows, refuse_growth
 from quorate.objects.idempotency import Keyed, read_keyed, with_key
 from quorate.objects.naming import targets_of
 from quorate.objects.output import OUTPUT
-from quorate.objects.rows import GARBAGE, ChangedRows, sweep
+from quorate.objects.rows import ChangedRows
 from quorate.objects.served import Served
 from quorate.objects.surroundings import Surroundings, current_surroundings, surround
 from quorate.objects.tracebacks import portable_frames
@@ -68,31 +67,13 @@ DESCRIPTION: Final = Description(service="quorate.batteries")
 """The built-in service `objects`: the classes that come with Quorate, and no others."""
 _DRAWS: Final = b"\0random"
 """Table key of the random draw counter. It cannot collide with an object's key."""
-VERSION_KEY: Final = b"\0version"
-"""Table key of the active code version."""
-_TOKENS: Final = b"\0tokens"
-"""Table key of the lower bound for new fencing tokens. Only a restore writes it."""
-_SWEPT_A_TICK: Final = 2000
-"""Maximum garbage entries deleted per tick. This keeps a tick to milliseconds, and requests run between ticks."""
 
 
 class ObjectsService(TableService, format_2.NoLaterFeatures):
     """A service that hosts replicated objects of the given classes."""
 
     def __init__(self, kinds: dict[str, Kind], versions: Versions | None = None) -> None:
-        self._kinds = kinds
-        self._versions = versions
-        self._version = None if versions is None else versions.present
-        """The version of the loaded classes."""
-        self.first_version = self._version
-        """The version to use while the state names none. A replica sets its initial version here, so that its log is
-        replayed by the code that first executed it."""
-        self.version_trouble: str | None = None
-        """Why the active version failed to load, or None."""
-        self._format_in_force = 0
-        """The state format under which the loaded classes were confirmed as active, or 0 if unconfirmed."""
-        self._served: tuple[bytes, Served] | None = None
-        """Cache of the encoded catalogue and the classes served under it."""
+        self.active = ActiveVersion(self.table, kinds, versions, self._learn_classes)
         self._read_methods: Container[tuple[str, str]] = ()
         """The active classes' `Served.read_methods`, the fast path of `only_reads_in`."""
         self.stored_checksums = array("I", [0])
@@ -119,11 +100,25 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     @property
     def versions(self) -> Versions | None:
         """The versions of the classes; None if they come with Quorate."""
-        return self._versions
+        return self.active.versions
+
+    @property
+    def version_trouble(self) -> str | None:
+        """Why the active version failed to load, or None."""
+        return self.active.trouble
+
+    @property
+    def first_version(self) -> str | None:
+        """The version to use while the state names none."""
+        return self.active.first_version
+
+    @first_version.setter
+    def first_version(self, version: str | None) -> None:
+        self.active.first_version = version
 
     def class_sources(self) -> Mapping[str, bytes]:
         """The archived files of the versions, by name."""
-        return {} if self._versions is None else self._versions.archive.held
+        return {} if self.active.versions is None else self.active.versions.archive.held
 
     def follow_positions(self, positions: Positions) -> None:
         """Take the positions in a batch from this core."""
@@ -132,7 +127,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def load_version(self) -> None:
         """Load the version in force before a call needs it, or set `version_trouble`."""
         with suppress(NotReady):
-            self._follow()
+            self.active.follow()
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Run the calls of an operation in their order. If one raises, none of them has changed anything."""
@@ -160,7 +155,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         answer = self.execute(keyed.operation, context)
         if not self._may_succeed_later and len(answer) <= self.reply_bytes_max:
             attempt.record(rows := ChangedRows(self.table), answer)
-            self._write(rows)
+            self.write(rows)
         return answer
 
     def caller_of(self, context: Context) -> outcomes.Caller:
@@ -169,7 +164,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         return outcomes.Caller.of(self.table, context, owner, self.once_bytes_per_client_max)
 
     def _execute(self, operation: bytes, context: Context) -> bytes:
-        served = self._prepare(context)
+        served = self.active.prepare(context)
         try:
             calls = decode_calls(operation)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
@@ -184,9 +179,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             for call in calls[has_types:]:
                 surroundings.call = call
                 if call.method in OF_SERVICE:
-                    value = encode(self._of_service(call, context, rows))
+                    value = encode(self.active.call(call, context, rows))
                 elif execution is None:
-                    value = format_2.run(self._kinds, call, context, rows)
+                    value = format_2.run(self.active.kinds, call, context, rows)
                 else:
                     value = execution.call(call, has_types=has_types)
                 values.append(msgspec.Raw(value))
@@ -203,10 +198,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 self.request_budget[0] -= execution.work
         answer = encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
         if served is not None and not self.table.is_asked and not is_free:
-            self._raise_own_trouble(None)
+            self.raise_own_trouble(None)
             if len(answer) > self.reply_bytes_max:  # the protocol drops it, so the call must change nothing
                 return answer
-        self._write(rows)
+        self.write(rows)
         return answer
 
     def _refuse_growth(self, served: Served, calls: list[Call], rows: ChangedRows, context: Context) -> None:
@@ -216,9 +211,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             self._may_succeed_later = True
             raise
 
-    def _write(self, rows: ChangedRows) -> None:
+    def write(self, rows: ChangedRows) -> None:
         """Apply changes to the table, and add them to the order-independent checksum."""
-        self._raise_own_trouble(None)
+        self.raise_own_trouble(None)
         checksums = self.stored_checksums[0]
         for key, row in rows.net().items():
             written = row or b"" if row is None or type(row) is bytes else str(row).encode()
@@ -229,22 +224,23 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 self.table.put(key, row)
         self.stored_checksums[0] = checksums & 0xFFFF_FFFF
 
-    def _raise_own_trouble(self, error: Exception | None) -> None:
+    def raise_own_trouble(self, error: Exception | None) -> None:
         """Re-raise a failure local to this replica, which must not become a result.
 
         Unless the replicas can drop calls, a MemoryError in a query is not re-raised: that answer is not stored, a
         client accepts it only from a quorum, and ordering the operation would stop all those replicas (GUARD-2).
         """
-        if self._served is not None and (served := self._served[1]).trouble is not None:
+        if (served := self.active.served) is not None and served.trouble is not None:
             error, served.trouble = served.trouble, None
         is_answer = self.table.is_asked and not self.can_drop_calls
         if isinstance(error, NotReady) or (isinstance(error, MemoryError) and not is_answer):
             raise error
 
     def _begin_direct_calls(self, context: Context) -> Request | None:
-        if self._served is None or self._format_in_force != context.state_format or context.is_disk_full:
+        served = self.active.served
+        if served is None or self.active.confirmed_format != context.state_format or context.is_disk_full:
             return None
-        return None if context.client in penalties.read(self.table) else begin_request(self._served[1], context, self)
+        return None if context.client in penalties.read(self.table) else begin_request(served, context, self)
 
     def _raised_directly(self, error: Exception, context: Context) -> bytes | None:
         """Encode an exception raised on the native fast path. Return None to rerun the call in `Execution` if the
@@ -253,7 +249,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         """Encode the result of an operation whose call at *index* raised *error*."""
-        self._raise_own_trouble(error)
+        self.raise_own_trouble(error)
         is_suspended = state_format >= features.SUSPENDED_CALLS and isinstance(error, CallAborted)
         self._may_succeed_later |= is_outdated(error) or is_suspended
         if is_outdated(error) and (surroundings := current_surroundings()) is not None:
@@ -261,114 +257,67 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if not has_types:
             return encode_untyped(error, index, state_format)
         written = msgspec.Raw(write_exception(error))
-        if state_format < features.TRACEBACKS or self._versions is None or self._version is None:
+        if state_format < features.TRACEBACKS or self.active.versions is None or self.active.version is None:
             return encode_plain(RaisedWithTypes(index, written))
-        frames = portable_frames(error, self._versions.sources(self._version))
+        frames = portable_frames(error, self.active.versions.sources(self.active.version))
         return encode_plain(RaisedWithFrames(index, written, frames))
 
     def next_deadline(self) -> int | None:
-        """When the first timer or expiry is due, or 0 if garbage collection or indexing has work."""
-        if GARBAGE in self.table or indexing.QUEUE in self.table or timers.needs_sweep(self.table):
-            return 0
-        due, expiry = timers.next_due(self.table), outcomes.next_expiry(self.table)
-        if penalties.ROW in self.table:
-            due = min(one for one in (due, penalties.next_due(self.table)) if one is not None)
-        return due if expiry is None or (due is not None and due < expiry) else expiry
+        """When the next tick is due."""
+        return ticks.next_deadline(self.table)
 
     def tick(self, context: Context) -> None:
-        """Collect some garbage and fire some due timers. Each timer call is atomic."""
-        served = self._prepare(context)
-        assert served is not None, "older formats have no deadlines"
-        rows = ChangedRows(self.table)
-        sweep(rows, _SWEPT_A_TICK)
-        timers.sweep(rows)
-        outcomes.expire(rows, context.time, _SWEPT_A_TICK)
-        penalties.expire(rows, context.time)
-        self._write(rows)
-        if indexing.QUEUE in self.table:
-            call_nested(self._index_some, served, context)
-        for index, (number, timer) in enumerate(timers.take_all_due(self.table, context.time, self._write)):
-            if context.state_format >= features.TIMER_POSITIONS and not self.positions.begin_timer(index):
-                self._suspend(served, number, timer, context)
-                continue
-            if self.table.call_log is not None:
-                self.table.call_log.add(TIMER, b"", encode_plain((timer.kind, timer.name, timer.method)))
-            call_nested(self._fire, served, number, timer, context._replace(client=timer.client))
-
-    def index_later(self, class_name: str, key: bytes) -> None:
-        """Queue an object for `indexing`, even if the operation fails."""
-        indexing.set_queue(rows := ChangedRows(self.table), [*indexing.queued(rows), (class_name, key)])
-        self._write(rows)
-
-    def _index_some(self, served: Served, context: Context) -> None:
-        rows = ChangedRows(self.table)
-        before = surround(Surroundings(context, Execution(served, self, context, rows)))
-        try:
-            indexing.advance(served.classes, rows)
-        finally:
-            surround(before)
-        if context.is_disk_full or outgrows(self.table, rows, self.disk_headroom[0]):
-            indexing.set_queue(rows := ChangedRows(self.table), [])  # an object's next call queues it again
-        self._write(rows)
+        """Collect some garbage and fire some due timers."""
+        ticks.tick(self, context)
 
     def skip_tick(self, context: Context) -> None:
-        """GUARD-4: postpone the timers of a skipped tick, as any of them may crash replicas."""
-        served = self._prepare(context)
-        assert served is not None, "older formats have no deadlines"
-        for number, timer in timers.take_all_due(self.table, context.time, self._write):
-            self._suspend(served, number, timer, context)
+        """GUARD-4: postpone the timers of a skipped tick."""
+        ticks.skip_tick(self, context)
 
-    def _suspend(self, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
-        """Postpone a timer. For a user's method, suspend all its timers until a new version, as many may be due."""
-        stored, rows = served.classes.get(timer.kind), ChangedRows(self.table)
-        if stored is not None and not stored.kind.is_built_in:
-            timers.suspend(rows, timer)
-        self._write(rows)
-        self._put_off(number, timer, context)
-
-    def skip_operation(self, operation: bytes, context: Context) -> None:
-        """GUARD-4: count a dropped operation against its client."""
-        if (served := self._prepare(context)) is None:
-            return
-        titles = []
-        for target in targets_of(operation):
-            with suppress(LookupError):
-                titles.append(penalties.title_of(served.named(target.kind), target.method))
-        penalties.note_drop(rows := ChangedRows(self.table), context.client, titles, context.time)
-        self._write(rows)
-        self._note_force(0)  # the native fast path has to ask again whom it serves
-
-    def time_set_back(self, microseconds: int) -> None:
-        """Adjust for a clock reset, so that timers and leases keep their remaining time."""
-        rows = ChangedRows(self.table)
-        timers.time_set_back(rows, microseconds)
-        self._write(rows)
-
-    def _put_off(self, number: int, timer: timers.Timer, context: Context) -> None:
-        rows = ChangedRows(self.table)
-        timers.put_off(rows, context.time, number, timer)
-        self._write(rows)
-
-    def _fire(self, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
+    def fire(self, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
+        """Run the call of a timer, atomically."""
         rows = ChangedRows(self.table)
         execution = Execution(served, self, context, rows)
         before = surround(surroundings := Surroundings(context, execution, call=timer))
         try:
             execution.fire(timer)
         except Exception as error:  # noqa: BLE001 - there is no caller
-            self._raise_own_trouble(error)
+            self.raise_own_trouble(error)
             if is_outdated(error):
-                self._put_off(number, timer, context)
+                ticks.put_off(self, number, timer, context)
             OUTPUT.write_traceback(surroundings, error)
             self.on_timer_failure(f"{timer.kind}.{timer.method} of {timer.name!r}", error)
         else:
             if outgrows(self.table, rows, self.disk_headroom[0]) and not served.classes[timer.kind].kind.is_built_in:
-                self._put_off(number, timer, context)
+                ticks.put_off(self, number, timer, context)
             else:
-                self._write(rows)
+                self.write(rows)
         finally:
             surround(before)
             OUTPUT.flush(surroundings)
+
+    def index_later(self, class_name: str, key: bytes) -> None:
+        """Queue an object for `indexing`, even if the operation fails."""
+        indexing.set_queue(rows := ChangedRows(self.table), [*indexing.queued(rows), (class_name, key)])
+        self.write(rows)
+
+    def time_set_back(self, microseconds: int) -> None:
+        """Adjust for a clock reset, so that timers and leases keep their remaining time."""
+        rows = ChangedRows(self.table)
+        timers.time_set_back(rows, microseconds)
+        self.write(rows)
+
+    def skip_operation(self, operation: bytes, context: Context) -> None:
+        """GUARD-4: count a dropped operation against its client."""
+        if (served := self.active.prepare(context)) is None:
+            return
+        titles = []
+        for target in targets_of(operation):
+            with suppress(LookupError):
+                titles.append(penalties.title_of(served.named(target.kind), target.method))
+        penalties.note_drop(rows := ChangedRows(self.table), context.client, titles, context.time)
+        self.write(rows)
+        self.active.forget()  # the native fast path has to ask again whom it serves
 
     @property
     def read_tracker(self) -> Tracker | None:
@@ -378,78 +327,19 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def revert(self) -> None:
         """Roll back to the newest checkpoint, and to the classes that were in force there."""
-        self._note_force(0)
+        self.active.forget()
         OUTPUT.rewind()
         super().revert()
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Replace the contents with those of another replica's checkpoint, whose classes are in force from now on."""
-        self._note_force(0)
+        self.active.forget()
         super().install(sequence_number, leaves)
         if self.version_in_force is not None:
             self.load_version()
 
-    def _prepare(self, context: Context) -> Served | None:
-        """Load the active classes and, except in a query, record them in the state. Return None under state formats 1
-        and 2."""
-        if self._format_in_force == context.state_format:
-            return (
-                self._served[1] if self._served is not None and context.state_format >= features.TYPED_CLASSES else None
-            )
-        self._follow()
-        rows = ChangedRows(self.table)
-        served = self._serve(rows, context.state_format) if context.state_format >= features.TYPED_CLASSES else None
-        if self._versions is not None:
-            set_portable(served is not None and served.catalogue.is_portable)
-        if self._version is not None and VERSION_KEY not in self.table:
-            rows.put(VERSION_KEY, self._version)
-        if context.state_format >= features.TIMERS_BY_OBJECT and timers.next_due(rows) is not None:
-            timers.start_lists(rows)
-        if not (rows.changed and self.table.is_asked):
-            for key, row in rows.changed.items():
-                self.table.put(key, row)
-            self._note_force(context.state_format)
-        return served
-
-    def _follow(self) -> None:
-        """Switch to the classes of the active version."""
-        if self._versions is None:
-            return
-        version = self.table.get(VERSION_KEY) or self.first_version or self._versions.present
-        try:
-            self._kinds, self._version = self._versions.kinds(version), version
-        except NotReady as error:
-            self.version_trouble = str(error)
-            raise
-        self.version_trouble = None
-
-    def _serve(self, rows: ChangedRows, state_format: int) -> Served:
-        """Return the active version's classes. If the catalogue is outdated, write the new one to *rows*."""
-        row = rows.get(CATALOGUE)
-        catalogue = Catalogue(lenient=self._version_of_format_2()) if row is None else read_catalogue(row)
-        if self._version is None or catalogue.version != self._version:
-            catalogue, _ = updated(catalogue, self._kinds, self._version or "", state_format)
-        written = write_catalogue(catalogue)
-        if written != row and catalogue.classes:
-            rows.put(CATALOGUE, written)
-        if self._served is None or self._served[0] != written:
-            use = (lambda _: self._kinds) if self._versions is None else self._versions.kinds
-            self._served = written, Served(self._kinds, catalogue, use)
-        return self._served[1]
-
-    def _version_of_format_2(self) -> str | None:
-        """Return the active code version if objects were stored before the class catalogue existed (state format 2), or
-        else None. A recorded version alone does not show that, as a restore records one even in an empty state."""
-        has_stored = len(self.table) > sum(key in self.table for key in (VERSION_KEY, _TOKENS, timers.OFFSET))
-        return self.version_in_force if has_stored else None
-
-    def _note_force(self, state_format: int) -> None:
-        """Mark the loaded classes as active under *state_format* (0: unknown). Only active classes may be called on the
-        native fast path."""
-        self._format_in_force = state_format
-        if not state_format:  # other classes may give other answers
-            self.table.tracker.change(EVERYTHING)
-        served = self._served[1] if self._served is not None and state_format >= features.TYPED_CLASSES else None
+    def _learn_classes(self, served: Served | None, state_format: int) -> None:
+        """Only classes that are confirmed as active may be called on the fast paths."""
         self._read_methods = () if served is None else served.read_methods
         if self._native is not None:
             self._native.learn({} if served is None else plans_of(served, state_format))
@@ -468,19 +358,19 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def only_reads_in(self, operation: bytes, state_format: int) -> bool:
         """Whether the operation is read-only under *state_format*."""
-        if not self._format_in_force:
-            self._follow()
+        if not self.active.confirmed_format:
+            self.active.follow()
         try:
             calls = decode_calls(operation)
             # Most reads are one typed call. Looking it up takes a third of the time of resolving its class and method.
-            is_single = state_format == self._format_in_force and len(calls) == 2 and calls[0] == WITH_TYPES
+            is_single = state_format == self.active.confirmed_format and len(calls) == 2 and calls[0] == WITH_TYPES
             if is_single and (calls[1].kind, calls[1].method) in self._read_methods:
                 return True
             if state_format < features.TYPED_CLASSES:
-                find: Any = partial(format_2.method_of, self._kinds)
+                find: Any = partial(format_2.method_of, self.active.kinds)
             else:
-                known = self._served if self._format_in_force >= features.TYPED_CLASSES else None
-                served = self._serve(ChangedRows(self.table), state_format) if known is None else known[1]
+                known = self.active.served if self.active.confirmed_format >= features.TYPED_CLASSES else None
+                served = known or self.active.serve(ChangedRows(self.table), state_format)
                 find = partial(method_of, served, state_format=state_format)
                 calls = calls[calls[:1] == [WITH_TYPES] :]
             return all((OF_SERVICE.get(call.method) or find(call)[1]).only_reads for call in calls)
@@ -490,48 +380,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def sample_operation(self, random: Random) -> bytes:
         """Generate a random call from the methods' type hints, for the simulator."""
-        operation = sample_call({name: self._kinds[name] for name in self.sampled_kinds}, random)[0]
+        operation = sample_call({name: self.active.kinds[name] for name in self.sampled_kinds}, random)[0]
         checksum = crc32(operation)  # equal calls get equal keys, and some others collide
         return operation if checksum % 4 else with_key(operation, str(checksum % 256), 1)
 
     @property
     def sampled_kinds(self) -> list[str]:
         """Names of the classes to sample: the user's, or else the built-in ones."""
-        return [name for name, kind in self._kinds.items() if not kind.is_built_in] or list(self._kinds)
-
-    def _of_service(self, call: Call, context: Context, rows: ChangedRows) -> str | None:
-        """Execute a service-level call: return the active code version, or activate another."""
-        arguments = OF_SERVICE[call.method].read_arguments(call.arguments)
-        if call.method == VERSION:
-            return self._version
-        if not context.is_administrator:
-            raise PermissionError("only an administrator may put another version of the classes into force")
-        if context.permitted_version not in (None, *arguments):
-            raise PermissionError("too few administrators have approved this version: `quorate upgrade` proposes it")
-        if self._versions is None or self._version is None:
-            raise LookupError("these classes come with Quorate, and have its version")
-        if context.permitted_version == "":  # means no approval, but equals the name of an empty version
-            raise PermissionError("too few administrators have approved any version: `quorate upgrade` proposes one")
-        kinds = self._versions.kinds(*arguments)  # a replica that lacks it stops here, and says so
-        self._note_force(0)
-        if context.state_format >= features.TYPED_CLASSES:
-            try:
-                before = read_catalogue(rows.get(CATALOGUE))
-                catalogue, objections = updated(before, kinds, arguments[0], context.state_format)
-                assert self._served is not None
-                after = Served(kinds, catalogue, self._versions.kinds)
-                objections += losses_of_upgrade(rows, self._served[1], after, context.state_format)
-            finally:
-                self._versions.kinds(self._version)  # for the rest of the operation
-            if objections:
-                raise ValueError("; ".join(objections))
-            if context.state_format >= features.IDEMPOTENT_SWITCH and arguments[0] == rows.get(VERSION_KEY):
-                return None  # its approval still stands, but must not resume timers that crashed the replicas
-            rows.put(CATALOGUE, write_catalogue(catalogue))
-            timers.resume_all(rows)
-            penalties.lift(rows)
-        rows.put(VERSION_KEY, arguments[0])
-        return None
+        return [name for name, kind in self.active.kinds.items() if not kind.is_built_in] or list(self.active.kinds)
 
     def next_seed(self, context: Context) -> bytes:
         """Return a distinct random seed per operation. The context's seed is shared by the whole batch."""
@@ -541,14 +397,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def token_floor(self) -> int:
         """Return the exclusive lower bound for new fencing tokens."""
-        return self.table.get(_TOKENS) or 0
+        return self.table.get(TOKEN_FLOOR_KEY) or 0
 
     # Used by a restore, before any replica has the state
 
     def raise_token_floor(self, floor: int) -> None:
         """Raise the lower bound for fencing tokens to the timestamp *floor*. It is converted to monotonic time, because
         the agreed time may have been set back since an earlier restore."""
-        self.table.put(_TOKENS, max(floor + timers.time_offset(self.table), self.token_floor()))
+        self.table.put(TOKEN_FLOOR_KEY, max(floor + timers.time_offset(self.table), self.token_floor()))
 
     @property
     def version_in_force(self) -> str | None:
@@ -569,16 +425,12 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def try_version(self, version: str) -> None:
         """Check that a version loads, without activating it. Raises NotReady if this machine cannot use it."""
-        if self._versions is not None and self._version is not None:
-            try:
-                self._versions.kinds(version)
-            finally:
-                self._versions.kinds(self._version)
+        self.active.try_version(version)
 
     def adopt(self, version: str) -> None:
         """Record *version* in the state as the active one."""
         self.table.put(VERSION_KEY, version)
-        self._note_force(0)
+        self.active.forget()
 
 
 def _log_timer_failure(title: str, error: Exception) -> None:

@@ -1,0 +1,92 @@
+"""The work of a tick: timers, expiry, garbage collection and indexing."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from quorate import features
+from quorate.contract.call_log import TIMER
+from quorate.contract.nesting import call_nested
+from quorate.core.ports import Context
+from quorate.objects import outcomes, penalties, timers
+from quorate.objects.calls import encode_plain
+from quorate.objects.evolution import indexing
+from quorate.objects.execution import Execution
+from quorate.objects.growth import outgrows
+from quorate.objects.rows import GARBAGE, ChangedRows, sweep
+from quorate.objects.served import Served
+from quorate.objects.surroundings import Surroundings, surround
+from quorate.state import Table
+
+if TYPE_CHECKING:
+    from quorate.objects.engine.service import ObjectsService
+
+_SWEPT_A_TICK: Final = 2000
+"""Maximum garbage entries deleted per tick. This keeps a tick to milliseconds, and requests run between ticks."""
+
+
+def next_deadline(table: Table[Any]) -> int | None:
+    """When the first timer or expiry is due, or 0 if garbage collection or indexing has work."""
+    if GARBAGE in table or indexing.QUEUE in table or timers.needs_sweep(table):
+        return 0
+    due, expiry = timers.next_due(table), outcomes.next_expiry(table)
+    if penalties.ROW in table:
+        due = min(one for one in (due, penalties.next_due(table)) if one is not None)
+    return due if expiry is None or (due is not None and due < expiry) else expiry
+
+
+def tick(service: ObjectsService, context: Context) -> None:
+    """Collect some garbage and fire some due timers. Each timer call is atomic."""
+    served = service.active.prepare(context)
+    assert served is not None, "older formats have no deadlines"
+    rows = ChangedRows(service.table)
+    sweep(rows, _SWEPT_A_TICK)
+    timers.sweep(rows)
+    outcomes.expire(rows, context.time, _SWEPT_A_TICK)
+    penalties.expire(rows, context.time)
+    service.write(rows)
+    if indexing.QUEUE in service.table:
+        call_nested(_index_some, service, served, context)
+    for index, (number, timer) in enumerate(timers.take_all_due(service.table, context.time, service.write)):
+        if context.state_format >= features.TIMER_POSITIONS and not service.positions.begin_timer(index):
+            _suspend(service, served, number, timer, context)
+            continue
+        if service.table.call_log is not None:
+            service.table.call_log.add(TIMER, b"", encode_plain((timer.kind, timer.name, timer.method)))
+        call_nested(service.fire, served, number, timer, context._replace(client=timer.client))
+
+
+def _index_some(service: ObjectsService, served: Served, context: Context) -> None:
+    rows = ChangedRows(service.table)
+    before = surround(Surroundings(context, Execution(served, service, context, rows)))
+    try:
+        indexing.advance(served.classes, rows)
+    finally:
+        surround(before)
+    if context.is_disk_full or outgrows(service.table, rows, service.disk_headroom[0]):
+        indexing.set_queue(rows := ChangedRows(service.table), [])  # an object's next call queues it again
+    service.write(rows)
+
+
+def skip_tick(service: ObjectsService, context: Context) -> None:
+    """GUARD-4: postpone the timers of a skipped tick, as any of them may crash replicas."""
+    served = service.active.prepare(context)
+    assert served is not None, "older formats have no deadlines"
+    for number, timer in timers.take_all_due(service.table, context.time, service.write):
+        _suspend(service, served, number, timer, context)
+
+
+def _suspend(service: ObjectsService, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
+    """Postpone a timer. For a user's method, suspend all its timers until a new version, as many may be due."""
+    stored, rows = served.classes.get(timer.kind), ChangedRows(service.table)
+    if stored is not None and not stored.kind.is_built_in:
+        timers.suspend(rows, timer)
+    service.write(rows)
+    put_off(service, number, timer, context)
+
+
+def put_off(service: ObjectsService, number: int, timer: timers.Timer, context: Context) -> None:
+    """Let a timer that cannot run now come due again later."""
+    rows = ChangedRows(service.table)
+    timers.put_off(rows, context.time, number, timer)
+    service.write(rows)
