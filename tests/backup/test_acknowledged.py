@@ -34,6 +34,7 @@ from quorate.messages.records import CheckpointRecord, DecidedRecord, RecoveryRe
 from quorate.messages.tree import NodeKind
 from quorate.runtime.disk.attempts import Executing
 from quorate.runtime.disk.durability import make_place, owner_of, storage_of
+from quorate.runtime.disk.old_copy import mark_old_copy
 from quorate.runtime.disk.results_file import RESULTS_FILE, ResultsFile, highest_noted
 from quorate.runtime.disk.skipped import Batch, write_skipped
 from quorate.runtime.divergence.recorder import DIVERGENCE_FILE, Saved
@@ -262,6 +263,24 @@ def test_a_folder_that_has_forgotten_what_it_signed_does_not_count(tmp_path: Pat
     folders = write_folders(group, tmp_path)
     assert restored_from(folders[:2])[0].may_be_missing is not None
     assert restored_from([folders[0], folders[3]])[0].may_be_missing is None, "one that was away has forgotten nothing"
+
+
+@pytest.mark.parametrize("has_caught_up", [False, True])
+@pytest.mark.parametrize("old", [(0,), (0, 1), (0, 1, 2)])
+def test_more_than_f_old_copies_are_never_complete(tmp_path: Path, old: tuple[int, ...], has_caught_up: bool) -> None:
+    """With any third replica they are a quorum, which may have acknowledged other writes under the same numbers."""
+    group = Group(4, SETTINGS)
+    session = group.open_session()
+    snapshots = {number: list(group.records[number]) for number in old}
+    for timestamp in range(1, 6):
+        add(group, session, timestamp, 1)
+    for number in () if has_caught_up else old:
+        group.records[number] = snapshots[number]
+    folders = write_folders(group, tmp_path)
+    for number in old if has_caught_up else ():
+        mark_old_copy(storage_of(load_replica(folders[number])), 4)
+    summary, state = restored_from(folders)
+    assert (total_in(state), summary.may_be_missing is None) == (5, len(old) == 1)
 
 
 def test_what_a_new_view_left_behind_does_not_come_back(tmp_path: Path) -> None:

@@ -13,6 +13,7 @@ import quorate
 from quorate.config import new_settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
+from quorate.runtime.disk.old_copy import OLD_COPY_FILE
 from support.crashes import kill, start
 
 pytestmark = pytest.mark.processes
@@ -76,3 +77,30 @@ def test_snapshots_of_all_replicas_are_named_and_recovered(helpers: Any, directo
         start(helpers, directory, number)
     with quorate.connect_sync(directory / "client", wait_seconds=60) as cluster:
         assert int(cluster.invoke(b"add 0")) == 23
+
+
+def test_an_old_copy_is_named_until_it_recovers(helpers: Any, directory: Path, tmp_path: Path) -> None:
+    def has_caught_up() -> bool:
+        return len({one.get("last_executed") for one in helpers.status(directory)["replicas"]}) == 1
+
+    replicas = [start(helpers, directory, number) for number in range(3)]
+    with quorate.connect_sync(directory / "client", wait_seconds=60) as cluster:
+        cluster.invoke(b"add 1")
+        replicas[2].send_signal(signal.SIGSTOP)
+        old = shutil.copytree(directory / "replica-2", tmp_path / "snapshots" / "replica-2")
+        replicas[2].send_signal(signal.SIGCONT)
+        for _ in range(20):
+            cluster.invoke(b"add 1")
+    kill(replicas[2])
+    start(helpers, directory, 3)
+    process = start(helpers, old.parent, 2)
+    helpers.eventually(lambda: has_caught_up() and any(old.rglob(OLD_COPY_FILE)), "the marker", 30.0)
+    kill(process)
+    process = start(helpers, old.parent, 2)
+
+    await_problem(helpers, directory, "an old copy")
+
+    kill(process)
+    assert helpers.quorate("recover", str(old)).returncode == 0
+    start(helpers, old.parent, 2)
+    helpers.eventually(lambda: helpers.status(directory)["replicas"][2].get("forgotten_checkpoint") == 0, "no marker")

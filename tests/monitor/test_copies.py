@@ -76,3 +76,6 @@ def test_a_replica_knows_an_old_copy_by_its_own_signature(is_old, lost_votes, fo
     group.receive(1, signed)
 
     assert replica.report().forgotten_checkpoint == forgotten
+    group.advance(20_000)
+    assert lost_votes or replica.report().last_executed >= 4
+    assert replica.report().forgotten_checkpoint == forgotten, "catching up does not bring its votes back"

@@ -173,7 +173,7 @@ def refuse_lacking(backup: FilePath, versions: Sequence[str]) -> None:
         )
 
 
-def require_versions(service: ObjectsService) -> None:
+def require_sources_on_machine(service: ObjectsService) -> None:
     """Raise ConfigurationError if a restored state needs a version that is neither in its backup nor on this machine.
     As for a new member, an empty file marks a version as lost."""
     if service.versions is None:

@@ -41,6 +41,7 @@ from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.attempts import DEATHS_MAX, read_notes
 from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
 from quorate.runtime.disk.history import first_version_of
+from quorate.runtime.disk.old_copy import read_old_copy
 from quorate.runtime.disk.results_file import RESULTS_FILE
 from quorate.runtime.disk.skipped import Batch, read_skipped
 from quorate.runtime.disk.stuck_file import read_stuck
@@ -67,7 +68,7 @@ class _Kept(NamedTuple):
     executed: int
     """The highest executed batch, according to the files beside the log."""
     is_outdated: bool = False
-    """Whether the folder is stale: peers hold a signature of this replica that it lacks."""
+    """Whether the folder is stale: peers hold, or have shown it, a signature of this replica that it lacked."""
 
     @property
     def has_run(self) -> bool:
@@ -273,7 +274,16 @@ def _read_all(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> list[_Ke
             remarks.append(f"{replica.path}: this replica has lost its votes, and has not recovered yet")
     if (kept or not is_damaged) and not any(one.has_run for one in kept):
         raise ConfigurationError(f"{'; '.join(remarks)}; bring the folders that ran, from the replicas' machines")
-    return [_compared(one, kept, remarks) for one in kept]
+    kept = [_compared(one, kept, remarks) for one in kept]
+    if _may_have_forked(kept):
+        remarks.append("more than f folders are old copies: they may have acknowledged writes of another history")
+    return kept
+
+
+def _may_have_forked(kept: Sequence[_Kept]) -> bool:
+    """Whether so many replicas have forgotten their votes that two quorums may have decided differently."""
+    outdated = sum(one.is_outdated for one in kept)
+    return outdated > 0 and outdated > quorums_of(kept[0].replica.configuration.replica_count).faults
 
 
 def _kept_by(replica: ReplicaFolder, log: Log, remarks: list[str]) -> _Kept:
@@ -289,12 +299,14 @@ def _kept_by(replica: ReplicaFolder, log: Log, remarks: list[str]) -> _Kept:
 
 
 def _compared(own: _Kept, kept: Sequence[_Kept], remarks: list[str]) -> _Kept:
-    """Mark *own* as outdated if other logs hold a later checkpoint that it signed.
+    """Mark *own* as outdated if other logs hold a later checkpoint that it signed, or if its replica once met one.
 
     This detects an old copy of a folder, or a start on a new disk without recovery. Both look intact.
     """
     signed = max(highest_signed(own.replica.replica_id, one.log.records) for one in kept)
-    if not own.has_its_votes or signed <= highest_known(own.log.records):
+    if signed <= highest_known(own.log.records):
+        signed = read_old_copy(storage_of(own.replica))
+    if not own.has_its_votes or not signed:
         return own
     remarks.append(f"{own.replica.path}: it is an old copy, or has lost its votes: it had signed checkpoint {signed}")
     return own._replace(is_outdated=True)
@@ -443,7 +455,7 @@ def _tail_of(checkpoint: int, kept: Sequence[_Kept], absent: Sequence[Absent]) -
     witnesses = [one.replica.replica_id for one in kept if one.is_witness(checkpoint, checkpoint + len(batches))]
     witnesses += (one.replica.replica_id for one in absent if one.is_witness(records))
     notes = tuple(one.notes for one in kept if one.notes)
-    return Tail(batches, tuple(sorted(witnesses)), highest_known(records), notes)
+    return Tail(batches, () if _may_have_forked(kept) else tuple(sorted(witnesses)), highest_known(records), notes)
 
 
 def _lost_ends(checkpoint: int, tail: Tail, kept: Sequence[_Kept]) -> Iterator[str]:

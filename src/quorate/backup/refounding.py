@@ -7,10 +7,9 @@ instead. Each member computes that state from the backup by itself, and compares
 
 from __future__ import annotations
 
-import os
 import shutil
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, redirect_stdout, suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -26,7 +25,7 @@ from quorate.backup.history.parts import open_part
 from quorate.backup.history.playback import PastRestorer
 from quorate.backup.history.positions import Position, files_between, spans_at
 from quorate.backup.offline import last_batch_of
-from quorate.backup.replay import State
+from quorate.backup.replay import State, discarded_output
 from quorate.backup.restore import Choices, Restorer, read_back, restored_until, write_storage
 from quorate.backup.rotation import files_in
 from quorate.backup.verification import Anchor, Summary, open_backup
@@ -99,7 +98,7 @@ def _restorer(backup: Path, anchor: Anchor, beginning: Beginning, report: Report
     if choices != Choices(time=beginning.time):
         raise ConfigurationError(f"--certified, --skip and --adopt are for one backup: name a file in {backup}")
     archive = Archive(backup, anchor, report)
-    with open(os.devnull, "w") as nowhere, redirect_stdout(nowhere):  # what the replayed methods print
+    with discarded_output():
         # A member's own folder may reach further than the assembler's.
         old = read_header(backup, anchor.configuration.cluster_id, beginning.source).configuration.incarnation
         timeline = next((span[0].timeline for span in reversed(archive.spans) if span[0].end.incarnation == old), old)

@@ -6,8 +6,10 @@ gets the result as a checkpoint, so it may have any other settings.
 
 from __future__ import annotations
 
+import os
 from array import array
-from collections.abc import Callable, Collection, MutableMapping
+from collections.abc import Callable, Collection, Iterator, MutableMapping
+from contextlib import contextmanager, redirect_stdout
 from functools import partial
 from typing import NamedTuple
 
@@ -95,6 +97,13 @@ class _Notes(Replay):
         return sequence_number in self._earlier and seed.startswith(self._earlier[sequence_number][0])
 
 
+@contextmanager
+def discarded_output() -> Iterator[None]:
+    """Drop what replayed methods print. The replicas have printed it already, and it would garble a command's JSON."""
+    with open(os.devnull, "w") as nowhere, redirect_stdout(nowhere):
+        yield
+
+
 class Executor:
     """Loads a state into a new *service*, and executes later batches on it.
 
@@ -134,11 +143,6 @@ class Executor:
         """The sequence number and digest of the newest checkpoint."""
         number = self._core.log.low_watermark
         return number, self._core.checkpoints.held[number].digest
-
-    @property
-    def time(self) -> int:
-        """The agreed time."""
-        return self._core.tables.time
 
     @property
     def agreed_time(self) -> AgreedTime:

@@ -255,9 +255,9 @@ class Restorer:
                 classes.upgrade(service, configuration.service, executor.administrator)
             classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             if not self._choices.adopts:
-                classes.require_versions(service)
+                classes.require_sources_on_machine(service)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
-            service.raise_token_floor(max(self._time, executor.time))
+            service.raise_token_floor(max(self._time, executor.agreed_time.now))
         return executor.state()
 
     def _first_tables(

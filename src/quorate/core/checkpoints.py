@@ -202,6 +202,8 @@ def record(core: Core, message: Checkpoint, frame: bytes) -> None:
     replica could keep a checkpoint from becoming stable here although peers can prove it.
     """
     core.checkpoints.vouchers.add(message, frame)
+    if is_forgotten(core, message):
+        core.checkpoints.forgotten = message.sequence_number
     if not core.log.in_window(message.sequence_number):
         stabilise_passed(core)
         return
@@ -213,6 +215,16 @@ def record(core: Core, message: Checkpoint, frame: bytes) -> None:
         if held is not None and held.digest == message.digest:
             votes[message.replica] = (message, frame)
     stabilise_if_vouched(core, message.sequence_number)
+
+
+def is_forgotten(core: Core, message: Checkpoint) -> bool:
+    """Whether a CHECKPOINT shows that this replica runs from an old copy of its records.
+
+    Peers pass on its own CHECKPOINTs in their certificates. It signs one only after storing it, and `reads.promised`
+    covers all that is stored, even if that has not been replayed yet.
+    """
+    is_own = message.replica == core.replica_id and not core.succession.has_lost_votes
+    return is_own and message.sequence_number > max(core.last_executed, core.reads.promised)
 
 
 def stabilise_if_vouched(core: Core, sequence_number: int) -> None:

@@ -55,7 +55,7 @@ class ReplicaReport(Struct, frozen=True):
     backlog_bytes: int = 0
     """Bytes of batches kept for peers that are catching up after a state transfer (GC-2)."""
     forgotten_checkpoint: int = 0
-    """A checkpoint with this replica's signature that its own records do not reach, or 0."""
+    """A checkpoint with this replica's signature that its own records did not reach, or 0."""
 
 
 def report_of(core: Core) -> ReplicaReport:
@@ -89,19 +89,8 @@ def report_of(core: Core) -> ReplicaReport:
         disk_alarm=core.tables.disks.alarm,
         is_catching_up=checkpoints.is_catching_up(core),
         backlog_bytes=core.backlog.size,
-        forgotten_checkpoint=forgotten_checkpoint(core),
+        forgotten_checkpoint=core.checkpoints.forgotten,
     )
-
-
-def forgotten_checkpoint(core: Core) -> int:
-    """Return the checkpoint that shows this replica's folder to be an old copy, or 0.
-
-    Peers pass on its own CHECKPOINTs in their certificates. It signs one only after storing it, and `reads.promised`
-    covers all that is stored, even if that has not been replayed yet.
-    """
-    signed = core.checkpoints.vouchers.highest.get(core.replica_id, 0)
-    is_forgotten = signed > max(core.last_executed, core.reads.promised)
-    return signed if is_forgotten and not core.succession.has_lost_votes else 0
 
 
 def report_of_change(core: Core) -> ChangeReport | None:

@@ -94,6 +94,8 @@ class Checkpoints:
         self.lost: Target | None = None
         """A checkpoint that this replica fetched and signed, but whose state was lost in a restart. It is fetched again
         if execution stalls."""
+        self.forgotten = 0
+        """A checkpoint that this replica had signed, and that its records did not reach: they are an old copy."""
         self.lingering: dict[int, int] = {}
         """Expiry times of the checkpoints below the low watermark that are kept for replicas that catch up (ST-2)."""
         self.linger_until = 0

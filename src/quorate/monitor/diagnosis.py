@@ -111,7 +111,7 @@ def old_copies(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
     else:
         remedy = "stop each in turn, run `quorate recover` on its folder, and start it"
     yield (
-        f"an old copy of the folder, such as a snapshot, is in use at {name_replicas(old)}: it lacks a checkpoint "
+        f"an old copy of the folder, such as a snapshot, is in use at {name_replicas(old)}: it lacked a checkpoint "
         f"that its replica has signed; {remedy}"
     )
 

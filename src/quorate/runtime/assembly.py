@@ -35,6 +35,7 @@ from quorate.runtime.disk.attempts import Executing
 from quorate.runtime.disk.compiled_writer import CompiledKeeper
 from quorate.runtime.disk.durability import Found, find, go_on_with, storage_of
 from quorate.runtime.disk.history_writer import HistoryWriter
+from quorate.runtime.disk.old_copy import mark_old_copy, read_old_copy
 from quorate.runtime.disk.results_file import ResultsFile
 from quorate.runtime.disk.space_watch import SpaceWatch
 from quorate.runtime.divergence.recorder import Recorder, attach_call_log
@@ -233,6 +234,7 @@ class Assembly:
             replica.check_invariants,
             self.disk,
             lambda: None if self.credentials is None else self.credentials.refused,
+            partial(mark_old_copy, storage_of(self.folder)),
         )
         return HealthChecker(
             sources, quorums_of(configuration.replica_count), clock, self.telemetry, configuration.service
@@ -279,6 +281,7 @@ class Assembly:
             predecessor=None if ended is None else ended.replica,
         )
         replica.core.guard.attempts = attempts
+        replica.core.checkpoints.forgotten = read_old_copy(storage_of(self.folder))
         return replica
 
     def _node(self, fittings: Fittings, refusals: Refusals) -> Node:

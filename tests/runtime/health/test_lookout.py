@@ -38,6 +38,7 @@ class FakeReport:
     view_changes: int = 0
     agreed_time: int = 0
     disk_alarm: bool = False
+    forgotten_checkpoint: int = 0
     checkpoints: dict[int, dict[int, str]] = field(default_factory=dict)
 
 

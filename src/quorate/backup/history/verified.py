@@ -1,6 +1,7 @@
 """Remembers which files of a folder `quorate backup` has read in full, so that a run reads only what has changed.
 
-As in rsync, a file counts as unchanged while its size and modification time are. No other command trusts this record.
+As in rsync, a file counts as unchanged while its size and modification time are. No other command trusts this record,
+and one that finds a damaged file removes it (`verification.open_as`), so that the next backup reads everything.
 """
 
 from __future__ import annotations

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager, redirect_stdout
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -14,6 +13,7 @@ import click
 from quorate.backup.classes import has_versions, refuse_lacking
 from quorate.backup.history.archive import Archive, Span, anchor_for
 from quorate.backup.history.positions import Position, files_between, position_after, position_at, spans_at
+from quorate.backup.replay import discarded_output
 from quorate.cli.common.output import iso_time, print_json, say
 from quorate.cli.common.reading_bar import reading_bar
 from quorate.cli.common.terminal import Terminal
@@ -77,7 +77,7 @@ def replaying(folder: Path, keys: Path | None, fingerprint: str | None, *, has_b
     anchor, terminal = anchor_for(folder, keys, fingerprint), Terminal(as_json=True)
     if has_versions(service := anchor.configuration.service):
         terminal.tell(f"note: this runs the archived classes of {service} on this machine, with your permissions")
-    with reading_bar("reading", 1, has_bar) as report, open(os.devnull, "w") as nowhere, redirect_stdout(nowhere):
+    with reading_bar("reading", 1, has_bar) as report, discarded_output():
         archive = Archive(folder, anchor, report)
         print_remarks(archive)
         try:

@@ -12,7 +12,7 @@ from quorate.core.ports import Opened, Service
 from quorate.core.replay import Replay, ring_bytes
 from quorate.core.replica import Replica
 from quorate.core.report import ReplicaReport
-from quorate.errors import AuthenticationFailed, InvariantViolation, MalformedMessage
+from quorate.errors import AuthenticationFailed, InvariantViolation, MalformedMessage, require
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.clock import Clock
 from quorate.lab.sim.disk import BitRotFound, Disk
@@ -406,6 +406,8 @@ class ReplicaNode:
         if self._turns % every == 0 and isinstance(self.behaviour, Replica):
             self.behaviour.check_invariants()
             self._judge.check_bounds(self.address, self.behaviour.core)
+            is_accused = self.is_correct and self.behaviour.core.checkpoints.forgotten
+            require(not is_accused, "a correct replica does not take its disk for an old copy")
 
     def _set_alarm(self) -> None:
         deadline = self.behaviour.next_deadline() if self.behaviour is not None else None

@@ -30,6 +30,7 @@ from quorate.runtime.disk.history import (
     record_configuration,
     refuse_other_classes,
 )
+from quorate.runtime.disk.old_copy import OLD_COPY_FILE
 from quorate.runtime.disk.results_file import RESULTS_FILE
 from quorate.runtime.disk.stored_state import StoredStates
 from quorate.runtime.driver import Driver, Outlet, PatientDriver
@@ -278,7 +279,8 @@ def _put_aside(place: Path) -> None:
         if path.exists():
             path.replace(place / DAMAGED_FILE)
             sync_folder(place)
-        (place / RESULTS_FILE).unlink(missing_ok=True)
+        for name in (RESULTS_FILE, OLD_COPY_FILE):
+            (place / name).unlink(missing_ok=True)
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be put aside: {error.strerror}; mend its folder") from error
 

@@ -64,6 +64,10 @@ class Report(Protocol):
         """The agreed time, in microseconds since 1970."""
 
     @property
+    def forgotten_checkpoint(self) -> int:
+        """A checkpoint that shows the replica's folder to be an old copy, or 0."""
+
+    @property
     def checkpoints(self) -> dict[int, dict[int, str]]:
         """The signed checkpoint digests, by replica and sequence number."""
 
@@ -81,6 +85,7 @@ class Sources(NamedTuple):
     disk: Callable[[], Disk] = Disk
     certificate_refused: Callable[[], str | None] = lambda: None
     """Why the updated certificate files were rejected."""
+    mark_old_copy: Callable[[int], None] = lambda _: None
 
 
 class Condition(NamedTuple):
@@ -167,6 +172,8 @@ class HealthChecker:
         for _ in range(min(report.view_changes - self._changes, 1000)):
             self._changed_at.append(now)
         self._changes = report.view_changes
+        if report.forgotten_checkpoint:
+            self._sources.mark_old_copy(report.forgotten_checkpoint)
         present = {condition.event: condition for condition in self._conditions(report)}
         self._idle_until = 0 if present or report.is_waiting else now + IDLE_INTERVAL
         for event, condition in present.items():
@@ -190,6 +197,9 @@ class HealthChecker:
         if (waiting := self.disk.waiting_seconds) >= HANGS_SECONDS:
             remedy = "look at the disk of `storage`, and at the kernel's log"
             yield Condition("disk-hangs", logging.ERROR, {"for_seconds": int(waiting), "remedy": remedy})
+        if report.forgotten_checkpoint:
+            fields = {"checkpoint": report.forgotten_checkpoint}
+            yield Condition("old-copy", logging.ERROR, fields | {"remedy": "`quorate status` says what to do"})
         if report.disk_alarm:
             yield Condition("disk-alarm", logging.ERROR, {"remedy": "delete data, or enlarge the disks"})
         if self.recent_view_changes >= RESTLESS:
