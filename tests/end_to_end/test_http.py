@@ -446,6 +446,32 @@ def test_a_request_with_the_token_does_not_wait_behind_strangers(web, monkeypatc
     asyncio.run(run())
 
 
+def test_a_flood_does_not_displace_a_slow_caller_from_another_host(web, monkeypatch):
+    monkeypatch.setattr(admission, "UNAUTHENTICATED_SECONDS", 3600)
+    monkeypatch.setattr(admission, "UNAUTHENTICATED_MAX", 3)
+    monkeypatch.setattr(admission, "GRACE_SECONDS", 0)
+
+    def call_during_a_flood(address):
+        with ExitStack() as stack:
+            caller = stack.enter_context(socket.create_connection(address, 120))
+            caller.sendall(b"GET /Purse/a/echo HTTP/1.1\r\n")
+            for _ in range(10):
+                stranger = stack.enter_context(closing(HTTPConnection(*address, 120, ("127.0.0.2", 0))))
+                stranger.request("GET", "/Purse/a/echo")
+                assert stranger.getresponse().status == 401
+            caller.sendall(b"Authorization: Bearer secret\r\n\r\n")
+            assert caller.recv(12) == b"HTTP/1.1 200"
+
+    async def run():
+        async with quorate.connect("data", wait_seconds=0) as cluster, asyncio.TaskGroup() as tasks:
+            running = server.Server(Gateway(cluster, token=b"secret"), None)
+            tasks.create_task(running.serve([listener := socket.create_server((LOOPBACK, 0))]))
+            await asyncio.to_thread(call_during_a_flood, listener.getsockname())
+            running.should_exit = True
+
+    asyncio.run(run())
+
+
 def test_a_client_may_open_many_connections_before_it_uses_them(web, monkeypatch):
     monkeypatch.setattr(admission, "UNAUTHENTICATED_SECONDS", 3600)
     monkeypatch.setattr(admission, "UNAUTHENTICATED_MAX", 1)

@@ -33,12 +33,12 @@ class _Connection(HttpToolsProtocol):
     _unparsed = 0
     """Bytes received since the last piece of a body or the end of a request."""
 
-    def __init__(self, server: Server, accepted: socket.socket) -> None:
+    def __init__(self, server: Server, accepted: socket.socket, host: str) -> None:
         super().__init__(server.config, server.server_state, {})
         self._gateway, self._admission = server.gateway, server.admission
-        self._token = self._gateway.token
+        self._token, self._host = self._gateway.token, host
         self._opening = self.loop.create_task(self._open(accepted, server.tls))
-        self._admission.restrict(self.abort)
+        self._admission.restrict(self.abort, self._host)
 
     async def _open(self, accepted: socket.socket, tls: ssl.SSLContext | None) -> None:
         try:
@@ -104,13 +104,13 @@ class _Connection(HttpToolsProtocol):
         elif self.cycle is not None and not self.cycle.response_complete:
             raise ValueError("each pipelined request would take memory")
         else:
-            self._admission.restrict(self.abort)
+            self._admission.restrict(self.abort, self._host)
 
     def on_response_complete(self) -> None:
         if self.cycle.response_complete:
             self.cycle.body = bytearray()  # of a refused request
             if self.cycle.more_body:  # the rest of it would fill the buffers of TLS
-                self._admission.restrict(self.abort)
+                self._admission.restrict(self.abort, self._host)
         super().on_response_complete()
 
     def on_body(self, body: bytes) -> None:
@@ -164,9 +164,9 @@ class Server(uvicorn.Server):
         self.admission = Admission(self._open, self._has_token)
         self._accepting = asyncio.create_task(self.admission.run(sockets or []))
 
-    def _open(self, accepted: socket.socket) -> None:
+    def _open(self, accepted: socket.socket, host: str) -> None:
         if len(self.server_state.connections) < CONNECTIONS_MAX:
-            _Connection(self, accepted)
+            _Connection(self, accepted, host)
         else:
             accepted.close()
 
