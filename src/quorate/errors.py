@@ -152,9 +152,9 @@ class DiskFull(RequestRefused):
 
 
 class KeyReused(RequestRefused):
-    """The key of `quorate.once` was already used for another call.
+    """An earlier call with this key of `quorate.once` was executed, and had another object, method or arguments.
 
-    Executed: No. The first call with this key was.
+    Executed: No. The earlier call was, and the message says whether it has taken effect.
 
     Safe to retry: Yes, but it fails again until the key expires."""
 

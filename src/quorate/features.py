@@ -102,3 +102,5 @@ SEPARATE_DRAWS: Final = 6  # in new versions of classes, each package has its ow
 SUSPENDED_CALLS: Final = 6  # a key that repeats dropped calls loses their methods for a while
 STUCK_ROUNDS: Final = 6  # after a vote to run it, an operation has twice the limit instead of none
 TIMER_POSITIONS: Final = 6  # a stuck timer is dropped alone
+EQUAL_CALLS: Final = 6  # an idempotency key covers equal arguments, and only a method that has begun uses it up
+ONCE_LIMIT_BY_OWNER: Final = 6  # with `multi_party`, an organisation's clients share one limit for their outcomes

@@ -19,6 +19,8 @@ from quorate.errors import ConfigurationError
 from quorate.folders.folder import load_replica
 from quorate.messages.access import RevokeClient
 from quorate.messages.history import HISTORY, Interval
+from quorate.objects.idempotency import with_key
+from quorate.objects.json_calls import encode_call
 from quorate.redis.text import format_command
 from quorate.services.counter import CounterService
 from support.core.history import Shop
@@ -61,6 +63,18 @@ def test_history_filters_and_resumes(shop):
     assert shop.history("--until", entries[2]["time"]) == entries[:2]
     assert shop.history("--grep", "ADD 2", "--client", "client-1") == [entries[1]]
     assert shop.history("--client", "client-0") == []
+
+
+def test_history_marks_a_repeat_under_an_idempotency_key(tmp_path):
+    shop, add = Shop(tmp_path, service="objects"), encode_call("quorate.Counter", "n", "add", {})
+    shop.back_up()
+    shop.send(add)
+    shop.send(with_key(add, "a"), with_key(add, "a"), with_key(add, "b"))
+    shop.send(add, add, with_key(add, "b"))
+    shop.send(add, add, add)
+    shop.back_up()
+    assert [(one["result"], at) for at, one in enumerate(shop.history()) if one["is_repeat"]] == [("2", 2), ("3", 6)]
+    assert shop.run("history").stdout.count("  (repeat) once(") == 2
 
 
 def test_history_names_the_client_that_is_revoked(shop):

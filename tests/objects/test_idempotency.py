@@ -1,6 +1,12 @@
 """`quorate.once`: a repeated call returns its first outcome."""
 
 import asyncio
+import sys
+from collections import OrderedDict
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta, timezone
+from decimal import Decimal
 from random import Random
 
 import pytest
@@ -11,12 +17,15 @@ from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.messages.access import Grant
 from quorate.objects import outcomes
+from quorate.objects.calls import Returned, decode_answer
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.idempotency import KEYED, with_key
 from quorate.objects.json_calls import encode_call
 from quorate.objects.naming import targets_of
 from quorate.proofs.readable import describe_exchange
 from quorate.services.loading import with_settings
+from quorate.testing import LocalCluster
+from support.objects.migrations import HEAD, with_libraries
 
 ADD = encode_call("quorate.Counter", "n", "add", {})
 
@@ -30,6 +39,33 @@ class Wallet:
         if self.balance < 0:
             raise ValueError("overdrawn")
         return self.balance
+
+
+@dataclass
+class Line:
+    item: str
+    count: int = 1
+    tags: list[str] = field(default_factory=list)
+
+
+@dataclass
+class Refund(Line):
+    pass
+
+
+@quorate.replicated
+class Till:
+    calls: int = 0
+
+    def take(self, first: object, second: object = 0) -> int:
+        self.calls += 1
+        return self.calls
+
+    def buy(self, lines: dict[str, list[Line | None]]) -> int:
+        return self.take(lines)
+
+    def owner(self) -> str:
+        return quorate.caller_owner()
 
 
 def add(cluster, key, amount=1, **options):
@@ -83,6 +119,17 @@ def test_the_bound_refuses_only_new_keys_of_one_client_and_forgets_none(quorate_
     assert (add(busy, "a"), add(other, "b"), add(other, "d")) == (1, 2, 3)
     quorate_cluster.advance(100)
     assert add(busy, "c") == 4
+
+
+def test_with_multi_party_an_organisation_has_one_bound():
+    cluster = LocalCluster(settings={"multi_party": True, "once_bytes_per_client_max": 1024})
+    for number in range(10):
+        add(cluster.client(f"app-{number}", owner="north"), str(number))
+    with pytest.raises(quorate.TooManyKeys):
+        add(cluster.client("new", owner="north"), "k")
+    assert add(cluster.client("other", owner="south"), "k") == 11
+    cluster.advance(2 * 86_400)
+    assert add(cluster.client("new", owner="north"), "k") == 12
 
 
 def test_outcomes_expire_on_time_and_leave_no_rows(quorate_cluster):
@@ -148,10 +195,12 @@ def test_a_new_key_takes_the_native_path(replica_of, monkeypatch):
     assert add(replica, "b") == 2
 
 
-def test_both_paths_give_the_same_answers_rows_and_charges(replica_of):
+@pytest.mark.parametrize("is_multi_party", [False, True])
+def test_both_paths_give_the_same_answers_rows_and_charges(replica_of, is_multi_party):
     def run(execute):
         service, random = replica_of(Wallet).service, Random(1)
         service.once_bytes_per_client_max, answers, owners = 4000, [], {}
+        service.authority.is_multi_party = is_multi_party
         service.authority.find = lambda client: Grant(client, "app", owner=owners.get(client, ""))
         for number in range(1, 200):
             client, prefixes = random.choice(b"abc").to_bytes() * 32, random.choice([(), (b"Wallet/",)])
@@ -174,3 +223,138 @@ def test_both_paths_give_the_same_answers_rows_and_charges(replica_of):
         return ObjectsService.execute(service, *arguments)
 
     assert run(in_python) == run(lambda service, *arguments: service.execute(*arguments))
+
+
+NOON = datetime(2030, 1, 1, 12, tzinfo=UTC)
+SHARED = ["a"]
+EQUAL_VALUES = [
+    [1, 1.0, Decimal("1.00")],
+    [Decimal("1.1"), Decimal("1.10")],
+    [1.1],
+    [2**53 + 1],
+    [float(2**53)],
+    ["1"],
+    [b"1"],
+    [None],
+    [NOON, NOON.astimezone(timezone(timedelta(hours=2)))],
+    [NOON.replace(tzinfo=None)],
+    [NOON.date()],
+    [{"a": 1, "b": {2: 0, 3: 0}}, {"b": {3: 0, 2: 0}, "a": 1}],
+    [{"a": {2: 0, 3: 0}, "b": 1}],
+    [OrderedDict(a=1, b=2)],
+    [OrderedDict(b=2, a=1)],
+    [[SHARED, SHARED], [["a"], ["a"]]],
+    [[["a", "a"]]],
+    [[1, 2]],
+    [[2, 1]],
+    [(1, 2)],
+    [{1, 2}, frozenset({2.0, 1})],
+    [Line("tea"), Line("tea", 1, [])],
+    [Line("tea", 2)],
+    [Refund("tea")],
+    [{"item": "tea"}],
+]
+
+
+@pytest.mark.parametrize("first", [group[0] for group in EQUAL_VALUES], ids=str)
+def test_a_repeat_is_a_call_whose_arguments_python_finds_equal(replica_of, first):
+    till = replica_of(Till).open(Till, "t")
+    till.take(0)
+    with quorate.once("k"):
+        assert till.take(first, 5) == 2
+        for other in (one for group in EQUAL_VALUES for one in group):
+            if other == first:
+                assert till.take(second=5, first=other) == 2
+            else:
+                with pytest.raises(quorate.KeyReused):
+                    till.take(other, 5)
+
+
+def test_json_members_have_no_order_and_defaults_may_be_written_out(replica_of):
+    def buy(**lines):
+        return replica.ask(with_key(encode_call("Till", "t", "buy.json", {"lines": lines}), "k"), False)
+
+    replica = replica_of(Till)
+    first = buy(a=[{"item": "tea", "count": 2}], b=[None])
+    assert isinstance(decode_answer(first), Returned)
+    assert buy(b=[None], a=[{"tags": [], "count": Decimal("2.0"), "item": "tea"}]) == first
+    assert b"KeyReused" in buy(a=[{"item": "tea"}], b=[None])
+
+
+def test_arguments_that_refer_to_one_value_many_times_are_fingerprinted_at_once(replica_of):
+    value = ["x" * 1000]
+    for _ in range(18):
+        value = [value, value]
+    with quorate.once("k"):
+        assert replica_of(Till).open(Till, "t").take(value) == 1
+
+
+@pytest.mark.parametrize(
+    "record", ["@dataclass\nclass Pay:", "class Pay(pydantic.BaseModel):", "class Pay(NamedTuple):"]
+)
+def test_a_repeat_is_recognised_after_a_record_has_gained_a_field_or_another_default(bank_of, record):
+    def head(fields):
+        declared = f"from typing import NamedTuple\n{record}\n    {fields}\n@quorate.replicated"
+        return with_libraries(HEAD.replace("@quorate.replicated", declared))
+
+    def pay(**fields):
+        with quorate.once("k"):
+            return bank["a"].pay(sys.modules[bank.path.stem].Pay(**fields))
+
+    body = "n: int = 0\ndef pay(self, it: Pay) -> int:\n    self.n += it.cents\n    return self.n"
+    bank = bank_of(body, head("cents: int"))
+    assert pay(cents=5) == 5
+    bank.switch(body, head("cents: int = 5"))
+    assert pay(cents=5) == 5
+    bank.switch(body, head("cents: int; note: str = ''"))
+    assert pay(cents=5) == 5
+    with pytest.raises(quorate.KeyReused):
+        pay(cents=5, note="other")
+
+
+def test_an_outcome_of_format_5_is_found_in_format_6(replica_of):
+    replica = replica_of(Wallet)
+    for replica.state_format in (5, 6):
+        assert add(replica, "k") == 1
+    replica.time += 2 * 86_400_000_000
+    replica.service.tick(Context(b"", replica.time, b"", 9))
+    assert add(replica, "k") == 2
+
+
+@pytest.mark.parametrize(("state_format", "is_stored"), [(5, True), (6, False)])
+@pytest.mark.parametrize("refused", ["class", "method", "argument", "right", "organisation", "bytes"])
+def test_a_refusal_uses_up_no_key(replica_of, state_format, is_stored, refused):
+    replica = replica_of(Till)
+    replica.state_format, take = state_format, encode_call("Till", "t", "take", {"first": 1})
+    replica.ask(with_key(take, "another"), False)
+    replica.prefixes = (b"Other/",) * (refused == "right")
+    operation = {
+        "class": encode_call("Shop", "t", "take", {}),
+        "method": encode_call("Till", "t", "refund", {}),
+        "argument": encode_call("Till", "t", "buy", {"lines": 1}),
+        "right": take,
+        "organisation": encode_call("Till", "t", "owner", {}),
+        "bytes": b"?",
+    }[refused]
+    assert not isinstance(decode_answer(replica.ask(with_key(operation, "k"), False)), Returned)
+    replica.prefixes = ()
+    assert (b"KeyReused" in replica.ask(with_key(take, "k"), False)) == is_stored
+
+
+def test_a_transaction_whose_second_call_is_refused_uses_up_no_key(replica_of):
+    replica = replica_of(Till)
+    calls = [quorate.call(replica.open(Till, "t").take, 1), quorate.call(replica.open(Wallet, "a").add, 1)]
+    with quorate.once("k"):
+        with pytest.raises(LookupError):
+            replica.together(*calls)
+        assert replica.together(calls[0]) == [1]
+
+
+@pytest.mark.parametrize(("amount", "outcome"), [(1, "has taken effect"), (-1, "raised an exception")])
+def test_key_reused_says_what_became_of_the_earlier_call(quorate_cluster, amount, outcome):
+    with suppress(ValueError):
+        add(quorate_cluster, "k", amount)
+    with pytest.raises(quorate.KeyReused, match=f"earlier call .* was executed, and {outcome}") as caught:
+        add(quorate_cluster, "k", 2)
+    assert "new key" not in str(caught.value)
+    assert not hasattr(caught.value, "__notes__")

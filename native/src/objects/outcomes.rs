@@ -5,7 +5,7 @@ use pyo3::pybacked::PyBackedBytes;
 
 use super::bytes_at;
 use crate::call_log::checksum_of;
-use crate::python::{get, Object};
+use crate::python::{get, try_bytes, Object};
 use crate::state::msgpack::{Plain, Reader};
 use crate::state::sha256::digest;
 use crate::state::shape::Address;
@@ -40,7 +40,7 @@ impl<'data> Keyed<'data> {
 }
 
 /// `objects.outcomes.Caller`.
-type Caller = (PyBackedBytes, Option<PyBackedBytes>, PyBackedBytes, u64, u64);
+type Caller = (PyBackedBytes, Option<PyBackedBytes>, PyBackedBytes, u64, u64, PyBackedBytes);
 
 /// A row's key with its address, so that it is hashed once.
 struct Row {
@@ -77,23 +77,27 @@ impl Attempt {
     /// None: Python has to execute the operation. `host` is an `objects.direct.DirectHost`.
     pub fn begin(keyed: &Keyed, host: &Object<'_>, table: &Bound<'_, Table>) -> PyResult<Option<Self>> {
         let caller: Option<Caller> = get!(host, caller).extract()?;
-        let table = table.borrow();
-        let caller = caller.filter(|_| table.has_headroom(host.py(), OVERHEAD_BYTES));
-        Ok(caller.and_then(|caller| Self::of_new_key(keyed, caller, &table)))
+        let caller = caller.filter(|_| table.borrow().has_headroom(host.py(), OVERHEAD_BYTES));
+        let attempt = caller.and_then(|caller| Self::of_new_key(keyed, caller, &table.borrow()));
+        let Some(mut attempt) = attempt else { return Ok(None) };
+        let canonical = get!(host, canonical_fingerprint).call1((try_bytes(host.py(), keyed.operation)?,))?;
+        attempt.header.extend_from_slice(&canonical.extract::<PyBackedBytes>()?);
+        Ok(Some(attempt))
     }
 
-    fn of_new_key(keyed: &Keyed, (client, owner, rights, now, bytes_max): Caller, table: &Table) -> Option<Self> {
+    fn of_new_key(keyed: &Keyed, caller: Caller, table: &Table) -> Option<Self> {
+        let (client, owner, rights, now, bytes_max, account) = caller;
         let unused_in = |scope: &[u8]| {
             let row = Row::at(table, OUTCOME, &digest(&[scope, keyed.key.as_bytes()])[..HASH_BYTES]);
             (!row.exists(table)).then_some(row)
         };
         let own = unused_in(&client)?;
         let outcome = owner.map_or(Some(own), |owner| unused_in(&owner))?;
-        let usage = Row::at(table, USAGE, &client);
+        let usage = Row::at(table, USAGE, &account);
         let used = u64::from_be_bytes(usage.get(table)?.try_into().ok()?);
         let retention = keyed.seconds * 1_000_000;
         let expiry = now.checked_add(retention)?.checked_next_multiple_of(retention / LISTS_PER_RETENTION)?;
-        let list = Row::at(table, LIST, &[&expiry.to_be_bytes(), &*client].concat());
+        let list = Row::at(table, LIST, &[&expiry.to_be_bytes(), &*account].concat());
         let header = [&digest(&[&rights, keyed.operation])[..HASH_BYTES], list.get(table)?].concat();
         (used < bytes_max).then_some(Attempt { outcome, list, usage, used, header })
     }

@@ -239,7 +239,7 @@ def _lines(
         if wanted.start < (rank, number + 1, 0) and (rank, number, 0) < wanted.stop:
             grants = (executor.grant_of(request.client) for request in batch.requests)
             seen.clients.update(grant.name for grant in grants if grant is not None)
-            for entry in entries_of(executions, executor, service, query.client):
+            for entry in entries_of(number, executions, executor, service, query.client):
                 is_wanted = wanted.start <= (rank, number, entry.place) < wanted.stop
                 if is_wanted and any(map(query.grep.search, (entry.operation, entry.result))):
                     seen.has_match = True
@@ -252,7 +252,9 @@ def _line(position: str, microseconds: int, entry: Entry, query: _Query) -> str:
     if query.as_json:
         fields = {name: value for name, value in entry._asdict().items() if name != "place"}
         return json.dumps({"position": position, "time": time, **fields})
-    texts = (_excerpt(text, query.grep) for text in (entry.operation, entry.result))
+    texts = [_excerpt(text, query.grep) for text in (entry.operation, entry.result)]
+    if entry.is_repeat:
+        texts[0] = f"(repeat) {texts[0]}"
     return printable("  ".join((position, time, entry.client, entry.organisation or "-", *texts)))
 
 

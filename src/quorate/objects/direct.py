@@ -109,6 +109,11 @@ class DirectHost:
         has_keys = self._context.state_format >= features.IDEMPOTENCY_KEYS
         return self._service.caller_of(self._context) if has_keys else None
 
+    def canonical_fingerprint(self, operation: bytes) -> bytes:
+        """Return the fingerprint that a keyed operation shares with equal ones."""
+        assert self.caller is not None
+        return self._service.canonical_fingerprint(operation, self.caller, self._context)
+
     def leave(self, *_: Any, **__: Any) -> NoReturn:
         """Abort the native fast-path call, so that `objects.execution` runs it again in Python."""
         self.was_needed = True

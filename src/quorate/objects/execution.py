@@ -88,6 +88,9 @@ class Service(Protocol):
     def caller_of(self, context: Context) -> Caller:
         """Describe the sender of a keyed operation."""
 
+    def canonical_fingerprint(self, operation: bytes, caller: Caller, context: Context) -> bytes:
+        """Return the fingerprint that equal calls share."""
+
     def index_later(self, class_name: str, key: bytes) -> None:
         """Queue an object for `indexing`, even if the operation fails."""
 
@@ -164,6 +167,8 @@ class Execution:
         self._generators: dict[str, Random] = {}
         self._called: type | None = None
         """The class that the client or the timer has called."""
+        self.begun: Call | None = None
+        """The last call whose method has begun."""
 
     @property
     def has_agreed_values(self) -> bool:
@@ -228,7 +233,7 @@ class Execution:
             return write(self._call_of_every_class(stored, call, bound, has_types))
         if stored.is_neutral and has_types:
             write = self._served.write_for_any_client
-        return as_one_call(self._run, stored, call.name, method, bound, write)
+        return as_one_call(self._run, stored, call.name, method, bound, write, call)
 
     def _lift_penalties(self) -> int:
         """With `multi_party` an administrator cannot lift those of its own organisation."""
@@ -294,11 +299,20 @@ class Execution:
             raise
         as_one_call(self._run, stored, timer.name, method, arguments, lambda _: b"")
 
-    def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
+    def _run(
+        self,
+        stored: StoredClass,
+        name: str,
+        method: Method,
+        bound: dict[str, Any],
+        write: Any,
+        call: Call | None = None,
+    ) -> bytes:
         self._used, self.hashes, self._changes, self._timer_arguments = {}, {}, self._rows.changes, []
         self._only_reads = method.only_reads
         try:
             target = self._use(stored, name, is_stored=not method.only_reads)
+            self.begun = call
             result = method.write_result(method.run(target, bound), write)
         except Exception:
             self._refuse_changed_module_values(stored, None)

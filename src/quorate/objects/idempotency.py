@@ -42,8 +42,8 @@ _decode: Final = msgspec.msgpack.Decoder(Keyed).decode
 def once(key: str, *, keep: float | timedelta = KEEP_SECONDS) -> Iterator[None]:
     """Give an idempotency key to the write in a `with` block, in this thread or task and the tasks that it starts.
 
-    Repeating the call with this key returns the first result, or raises the first exception, and changes nothing.
-    Another write raises `KeyReused`: combine several with `together`. Reads and leases ignore the key.
+    Repeating the call with this key and equal arguments returns the first result, or raises the first exception, and
+    changes nothing. Another write raises `KeyReused`: combine several with `together`. Reads and leases ignore the key.
 
     *key* has up to 255 characters, and is private to the client's organisation, or else to the client. The outcome is
     kept for *keep* seconds: a day by default, and at most 30 days.

@@ -17,7 +17,7 @@ from weakref import WeakKeyDictionary
 
 import msgspec
 
-from quorate.errors import MethodFailed, RequestRefused
+from quorate.errors import KeyReused, MethodFailed, RequestRefused
 from quorate.messages.legacy import legacy_code
 from quorate.messages.reasons import Code
 from quorate.objects.calls import (
@@ -303,7 +303,8 @@ def results_of(calls: tuple[Pending[Any], ...], answer: bytes) -> list[Any]:
     if isinstance(told, Raised | RaisedWithTypes):
         call = calls[min(told.index, len(calls) - 1)]
         error = call._error(told)
-        error.add_note(f"{call.method.title} raised it at the replicas. Nothing was changed.")
+        if not isinstance(error, KeyReused):  # the earlier call may have changed something
+            error.add_note(f"{call.method.title} raised it at the replicas. Nothing was changed.")
         if isinstance(answer, LocalAnswer):
             for name in ("__traceback__", "__cause__", "__context__", "__suppress_context__"):
                 object.__setattr__(error, name, getattr(answer.error, name))

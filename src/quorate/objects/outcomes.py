@@ -1,11 +1,14 @@
-"""The stored outcomes of operations with an idempotency key. Those of a client that expire together are a linked list.
+"""The stored outcomes of operations with an idempotency key. An account's that expire together are a linked list.
 
-    _OUTCOME + id           the call's fingerprint, the next id in the list, and the answer
-    _USAGE + client         the bytes charged to a client
-    _LIST + time + client   the first id of a list
+    _OUTCOME + id           the fingerprint of the call's bytes, the next id in the list, and the answer
+    _USAGE + account        the bytes charged to an account
+    _LIST + time + account  the first id of a list
     _LISTS                  the earliest list, and the allocated nodes of an `Index` of all of them
 
 An id is a hash of the key and its scope. Times include `timers.time_offset`, so a clock reset changes no retention.
+
+From state format 6 on, `_CANONICAL` and a fingerprint of the call's canonical form (`equal_calls`) precede the answer.
+The first fingerprint still counts, as a new version of the classes may have other defaults.
 """
 
 from __future__ import annotations
@@ -13,8 +16,11 @@ from __future__ import annotations
 from hashlib import sha256
 from typing import Final, NamedTuple
 
+from quorate import features
+from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.errors import KeyReused, TooManyKeys
+from quorate.objects.calls import Returned, decode_answer
 from quorate.objects.containers.index import END, Index
 from quorate.objects.idempotency import Keyed
 from quorate.objects.rows import Rows, encode
@@ -31,6 +37,8 @@ _HASH_BYTES: Final = 16
 _HEADER_BYTES: Final = 2 * _HASH_BYTES
 _NUMBER_BYTES: Final = 8
 _NO_ID: Final = bytes(_HASH_BYTES)
+_CANONICAL: Final = b"\xc1"
+"""No answer begins with this byte, which msgpack never uses."""
 
 
 class Caller(NamedTuple):
@@ -43,30 +51,42 @@ class Caller(NamedTuple):
     """Part of each fingerprint, so that a restricted client cannot read other outcomes of its organisation."""
     now: int
     bytes_max: int
+    account: bytes
+    """Who is charged: the client, or with `multi_party` its organisation, which can add clients at will."""
 
     @classmethod
-    def of(cls, rows: Rows, context: Context, owner: str, bytes_max: int) -> Caller:
+    def of(cls, rows: Rows, context: Context, authority: Authority, bytes_max: int) -> Caller:
         """Describe the sender of an ordered request."""
-        scopes = _hash(encode(context.client)), _hash(encode(owner)) if owner else None
-        return cls(*scopes, encode(context.prefixes), context.time + time_offset(rows), bytes_max)
+        client, name = _hash(encode(context.client)), authority.owner_of(context.client)
+        owner = _hash(encode(name)) if name else None
+        is_shared = authority.is_multi_party and context.state_format >= features.ONCE_LIMIT_BY_OWNER
+        account = owner if owner and is_shared else client
+        return cls(client, owner, encode(context.prefixes), context.time + time_offset(rows), bytes_max, account)
+
+    def fingerprint_of(self, canonical_form: bytes | None) -> bytes:
+        """Return what precedes the answer in the outcome of a call with this canonical form."""
+        return b"" if canonical_form is None else _CANONICAL + _hash(self.rights + canonical_form)
 
 
 class Attempt:
     """One attempt to execute a keyed operation."""
 
-    def __init__(self, keyed: Keyed, caller: Caller) -> None:
+    def __init__(self, keyed: Keyed, caller: Caller, canonical_fingerprint: bytes) -> None:
         self._retention, self._caller = keyed.seconds * 1_000_000, caller
         # The client may have joined its organisation since the first attempt.
         self._ids = [_hash(scope + keyed.key.encode()) for scope in (caller.owner, caller.client) if scope]
         self._fingerprint = _hash(caller.rights + keyed.operation)
+        self._canonical = canonical_fingerprint
 
-    def first_answer(self, rows: Rows) -> bytes | None:
+    def first_answer(self, rows: Rows, state_format: int) -> bytes | None:
         """Return the stored answer, or None if the operation is to be executed. Raises KeyReused or TooManyKeys."""
         for row in filter(None, [rows.get(_OUTCOME + one) for one in self._ids]):
-            if not row.startswith(self._fingerprint):
-                raise KeyReused("this idempotency key was used for another call: repeat that exactly, or use a new key")
-            return bytes(row[_HEADER_BYTES:])
-        if _usage(rows, self._caller.client) >= (limit := self._caller.bytes_max):
+            if row.startswith(self._fingerprint) or (
+                self._canonical and row.startswith(self._canonical, _HEADER_BYTES)
+            ):
+                return _answer_in(row)
+            raise _reused(_answer_in(row), state_format)
+        if _usage(rows, self._caller.account) >= (limit := self._caller.bytes_max):
             raise TooManyKeys(
                 f"this client's idempotency keys fill once_bytes_per_client_max = {limit}: raise it with "
                 "`quorate settings`, or wait until some expire and keep new ones for a shorter time"
@@ -77,14 +97,29 @@ class Attempt:
         """Store the answer. Its expiry is rounded up, so that many outcomes share one."""
         expiry = self._caller.now + self._retention
         expiry += -expiry % (self._retention // _LISTS_PER_RETENTION)
-        name = expiry.to_bytes(_NUMBER_BYTES) + self._caller.client
+        name = expiry.to_bytes(_NUMBER_BYTES) + self._caller.account
         if (following := rows.get(_LIST + name)) is None:
             index = _lists(rows)
             index.insert(name, 0)
             _note_earliest(rows, index)
         rows.put(_LIST + name, self._ids[0])
-        rows.put(_OUTCOME + self._ids[0], self._fingerprint + (following or _NO_ID) + answer)
-        _charge(rows, self._caller.client, OVERHEAD_BYTES + len(answer))
+        rows.put(_OUTCOME + self._ids[0], self._fingerprint + (following or _NO_ID) + self._canonical + answer)
+        _charge(rows, self._caller.account, OVERHEAD_BYTES + len(answer))
+
+
+def _answer_in(row: bytes) -> bytes:
+    has_canonical = row.startswith(_CANONICAL, _HEADER_BYTES)
+    return row[_HEADER_BYTES + has_canonical * (len(_CANONICAL) + _HASH_BYTES) :]
+
+
+def _reused(answer: bytes, state_format: int) -> KeyReused:
+    if state_format < features.EQUAL_CALLS:
+        return KeyReused("this idempotency key was used for another call: repeat that exactly, or use a new key")
+    outcome = "has taken effect" if isinstance(decode_answer(answer), Returned) else "raised an exception"
+    return KeyReused(
+        f"an earlier call with this idempotency key was executed, and {outcome}. This call differs from it, and was "
+        "not executed: repeat the earlier one to get its outcome"
+    )
 
 
 def next_expiry(rows: Rows) -> int | None:
@@ -102,7 +137,7 @@ def expire(rows: Rows, now: int, most: int) -> None:
             row = rows.get(key := _OUTCOME + first)
             rows.put(key, None)
             first = row[_HASH_BYTES:_HEADER_BYTES]
-            freed += OVERHEAD_BYTES + len(row) - _HEADER_BYTES
+            freed += OVERHEAD_BYTES + len(_answer_in(row))
             most -= 1
         _charge(rows, name[_NUMBER_BYTES:], -freed)
         rows.put(_LIST + name, None if first == _NO_ID else first)
@@ -122,13 +157,13 @@ def _note_earliest(rows: Rows, index: Index) -> None:
     rows.put(_LISTS, earliest and (earliest[0], index.allocated))
 
 
-def _usage(rows: Rows, client: bytes) -> int:
-    return int.from_bytes(rows.get(_USAGE + client) or b"")
+def _usage(rows: Rows, account: bytes) -> int:
+    return int.from_bytes(rows.get(_USAGE + account) or b"")
 
 
-def _charge(rows: Rows, client: bytes, size: int) -> None:
-    used = _usage(rows, client) + size
-    rows.put(_USAGE + client, used.to_bytes(_NUMBER_BYTES) if used else None)
+def _charge(rows: Rows, account: bytes, size: int) -> None:
+    used = _usage(rows, account) + size
+    rows.put(_USAGE + account, used.to_bytes(_NUMBER_BYTES) if used else None)
 
 
 def _hash(data: bytes) -> bytes:

@@ -17,6 +17,8 @@ from quorate.core.ports import Context
 _Class = TypeVar("_Class")
 _Parameters = ParamSpec("_Parameters")
 
+REFUSAL: Final = "__quorate_refusal__"
+"""The attribute that marks an exception for `is_refusal`. It is never stored or sent."""
 LOCAL_VALUES: Final = "__quorate_local_values__"
 _BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -232,10 +234,17 @@ def caller_owner() -> str:
     surroundings = _ask("caller_owner")
     owner_of = getattr(surroundings.host, "owner_of", None)
     if owner_of is None or not (owner := owner_of(surroundings.context.client)):
-        raise PermissionError(
+        error = PermissionError(
             "this key has no organisation: the administrators give it one with `quorate client assign`"
         )
+        vars(error)[REFUSAL] = True
+        raise error
     return str(owner)
+
+
+def is_refusal(error: Exception) -> bool:
+    """Whether Quorate has raised this inside a method, for a reason that an operator can remove."""
+    return REFUSAL in vars(error)
 
 
 def next_token(last: int) -> int:

@@ -9,12 +9,14 @@ from msgspec import Struct
 from msgspec.structs import asdict
 
 from quorate.backup.replay import Executor
+from quorate.contract.hooks import unwrapped
 from quorate.core.state import Execution
 from quorate.errors import MalformedMessage
 from quorate.messages.access import AuditorOperation, ChangeMembers, Refused, decode_operation, decode_result
 from quorate.messages.approvals import DIGITS
 from quorate.messages.members import Membership, decode_members
 from quorate.messages.protocol import Outcome
+from quorate.objects.engine.service import ObjectsService
 from quorate.proofs.readable import describe_exchange, describe_operation
 
 _KEY_BYTES: Final = 32
@@ -36,12 +38,17 @@ class Entry(NamedTuple):
     operation: str
     result: str
     failed: bool
+    is_repeat: bool
+    """Whether it was not executed, but got the stored outcome of its idempotency key."""
 
 
-def entries_of(executions: list[Execution], executor: Executor, service: str, client: str | None) -> Iterator[Entry]:
-    """Yield the operations of the batch that *executor* has just executed: all, or those of the *client* with this name
-    or key. Duplicates, and requests that were refused as a whole, are left out."""
-    first = 0
+def entries_of(
+    number: int, executions: list[Execution], executor: Executor, service: str, client: str | None
+) -> Iterator[Entry]:
+    """Yield the operations of the batch *number*, which *executor* has just executed: all, or those of the *client*
+    with this name or key. Duplicates, and requests that were refused as a whole, are left out."""
+    first, objects = 0, unwrapped(executor.service)
+    repeats = objects.repeats[1] if isinstance(objects, ObjectsService) and objects.repeats[0] == number else ()
     for request, verdict, *_ in executions:
         grant, key = executor.grant_of(request.client), request.client.hex()
         if verdict.is_new and grant is not None and client in (None, grant.name, key):
@@ -57,7 +64,7 @@ def entries_of(executions: list[Execution], executor: Executor, service: str, cl
                 else:
                     texts = describe_exchange(service, operation, result)
                 if texts is not None:
-                    yield Entry(place, grant.name, key, grant.owner or None, *texts)
+                    yield Entry(place, grant.name, key, grant.owner or None, *texts, place in repeats)
         first += len(request.operations)
 
 

@@ -44,6 +44,7 @@ from quorate.objects.code.versions import Versions
 from quorate.objects.direct import Request, begin_request, is_exempt, plans_of
 from quorate.objects.engine import ticks
 from quorate.objects.engine.active_version import TOKEN_FLOOR_KEY, VERSION_KEY, ActiveVersion
+from quorate.objects.equal_calls import canonical_form
 from quorate.objects.evolution import indexing
 from quorate.objects.evolution.migrations import CATALOGUE, read_catalogue
 from quorate.objects.evolution.outdated import is_outdated
@@ -57,7 +58,7 @@ from quorate.objects.naming import targets_of
 from quorate.objects.output import OUTPUT
 from quorate.objects.rows import ChangedRows
 from quorate.objects.served import Served
-from quorate.objects.surroundings import Surroundings, current_surroundings, surround
+from quorate.objects.surroundings import Surroundings, current_surroundings, is_refusal, surround
 from quorate.objects.tracebacks import portable_frames
 from quorate.objects.untyped_errors import encode_undecodable, encode_untyped
 from quorate.services.registry import Description
@@ -88,7 +89,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """How often a method has opened another object."""
         self.on_timer_failure: Callable[[str, Exception], None] = _log_timer_failure
         self._may_succeed_later = False
-        """Whether the current keyed operation has failed for lack of room, or on data of an earlier version."""
+        """Whether the current keyed operation has failed for a reason that is not its method's."""
+        self.repeats: tuple[int, set[int]] = 0, set()
+        """The last batch in which a stored outcome was returned, and the positions of those operations."""
         self._native = None
         if native.is_used:
             from quorate_native import DirectCalls
@@ -142,10 +145,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def _execute_once(self, keyed: Keyed, context: Context) -> bytes:
         """Return the stored answer, or execute the operation and store its answer."""
-        attempt = outcomes.Attempt(keyed, self.caller_of(context))
+        caller = self.caller_of(context)
+        attempt = outcomes.Attempt(keyed, caller, self.canonical_fingerprint(keyed.operation, caller, context))
         self.request_budget[0] -= ROW_WORK
         try:
-            if (answer := attempt.first_answer(self.table)) is not None:
+            if (answer := attempt.first_answer(self.table, context.state_format)) is not None:
+                if self.repeats[0] != context.sequence_number:
+                    self.repeats = context.sequence_number, set()
+                self.repeats[1].add(self.positions.position)
                 return answer
             if context.is_disk_full or self.disk_headroom[0] < outcomes.OVERHEAD_BYTES:
                 raise no_space()
@@ -160,14 +167,20 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def caller_of(self, context: Context) -> outcomes.Caller:
         """Describe the sender of a keyed operation."""
-        owner = self.authority.owner_of(context.client)
-        return outcomes.Caller.of(self.table, context, owner, self.once_bytes_per_client_max)
+        return outcomes.Caller.of(self.table, context, self.authority, self.once_bytes_per_client_max)
+
+    def canonical_fingerprint(self, operation: bytes, caller: outcomes.Caller, context: Context) -> bytes:
+        """Return the fingerprint that equal calls share, or nothing if only the same bytes count as a repeat."""
+        if context.state_format < features.EQUAL_CALLS or (served := self.active.prepare(context)) is None:
+            return b""
+        return caller.fingerprint_of(canonical_form(served, operation, context.state_format))
 
     def _execute(self, operation: bytes, context: Context) -> bytes:
         served = self.active.prepare(context)
         try:
             calls = decode_calls(operation)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            self._may_succeed_later |= context.state_format >= features.EQUAL_CALLS
             return encode_undecodable(error, context)
         rows, opened = ChangedRows(self.table), self.objects_opened
         execution = None if served is None else Execution(served, self, context, rows)
@@ -188,6 +201,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             if served is not None and rows.changed:
                 self._refuse_growth(served, calls[has_types:], rows, context)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
+            has_begun = execution is not None and execution.begun is surroundings.call and not is_refusal(error)
+            self._may_succeed_later |= context.state_format >= features.EQUAL_CALLS and not has_begun
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
             return call_nested(self._raised, error, index, has_types, context.state_format)
         finally:
@@ -244,8 +259,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def _raised_directly(self, error: Exception, context: Context) -> bytes | None:
         """Encode an exception raised on the native fast path. Return None to rerun the call in `Execution` if the
-        method may have caught the error, since its later work must be charged."""
-        return None if is_outdated(error) else call_nested(self._raised, error, 0, True, context.state_format)
+        method may have caught the error, since its later work must be charged, or if it uses up no idempotency key."""
+        if is_outdated(error) or is_refusal(error):
+            return None
+        return call_nested(self._raised, error, 0, True, context.state_format)
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         """Encode the result of an operation whose call at *index* raised *error*."""

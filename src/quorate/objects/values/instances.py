@@ -21,6 +21,7 @@ import msgspec
 
 from quorate.objects import descriptors
 from quorate.objects.evolution.outdated import OUTDATED, mark_outdated
+from quorate.objects.surroundings import REFUSAL
 from quorate.objects.values.messages import equal_everywhere
 from quorate.objects.values.records import (
     allows_extras,
@@ -35,7 +36,7 @@ from quorate.objects.values.records import (
 
 _IMMUTABLE_BASES: Final = (str, bytes, int, float, tuple, frozenset, Decimal)
 _FILLED_BY: Final[dict[Any, Callable[[Any, Any], None]]] = {list: list.extend, dict: dict.update, set: set.update}
-_NO_STATE: Final = frozenset({"__dict__", "__weakref__", "__orig_class__", OUTDATED})
+_NO_STATE: Final = frozenset({"__dict__", "__weakref__", "__orig_class__", OUTDATED, REFUSAL})
 MEMBER: Final = "_name_"
 """The attribute with the name of an enum's member."""
 _IS_ITS_VALUE: Final = "_is_value_"

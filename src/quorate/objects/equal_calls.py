@@ -1,0 +1,151 @@
+"""The canonical form of an operation, by which a repeat under an idempotency key is recognised.
+
+It is the same for equal arguments: names, dictionaries and sets are sorted, numbers count by their value, and
+parameters and fields are left out while they have their default. It is part of the state format.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from datetime import datetime
+from decimal import Decimal
+from functools import partial
+from hashlib import sha256
+from typing import Any, Final
+
+import msgspec
+from msgspec.msgpack import Ext
+
+from quorate.contract.nesting import with_equal_nesting
+from quorate.objects.calls import WITH_TYPES, decode_calls, encode_plain
+from quorate.objects.execution import method_of
+from quorate.objects.json_calls import NO_CLASSES, JsonMethod
+from quorate.objects.methods import BY_POSITION, Method
+from quorate.objects.served import Served
+from quorate.objects.values import codec
+from quorate.objects.values.display import alternatives, as_json_value, item_types
+from quorate.objects.values.forms import FORMS
+from quorate.objects.values.hints import ANY, Collection, Dictionary, Record, Row, Type
+from quorate.objects.values.instances import ITEMS, Parts, StandIn, layout_of, member_name, plain
+from quorate.objects.values.order import sort_key
+from quorate.objects.values.scopes import Scope
+
+_UNREADABLE: Final = (LookupError, TypeError, ValueError, AttributeError, ArithmeticError, RecursionError)
+_EXACT_FLOAT_MAX: Final = 1 << 53
+_DEPTH_MAX: Final = 50
+"""Deeper arguments have no canonical form. Python's own limit differs between its versions."""
+_Defaults = Mapping[str, Callable[[], Any] | None]
+
+
+@with_equal_nesting
+def canonical_form(served: Served, operation: bytes, state_format: int) -> bytes | None:
+    """Return the canonical form, or None if the operation has no types or cannot be read."""
+    with suppress(msgspec.DecodeError, *_UNREADABLE):
+        calls, forms = decode_calls(operation), []
+        for call in calls[1:] if calls[:1] == [WITH_TYPES] else ():
+            stored, method = method_of(served, call, state_format)
+            given = codec.read(call.arguments, NO_CLASSES)
+            arguments = _Arguments(stored.scope, is_json=isinstance(method, JsonMethod)).of_call(method, given)
+            forms.append((stored.name, call.name, call.method, arguments))
+        return encode_plain(forms) if forms else None
+    return None
+
+
+class _Arguments:
+    """Encodes values that were decoded without classes. A compound one becomes a digest, which is computed once even if
+    the arguments refer to it a million times."""
+
+    def __init__(self, scope: Scope, *, is_json: bool) -> None:
+        self._scope, self._is_json = scope, is_json
+        self._digests: dict[tuple[int, Type], tuple[bytes, Any]] = {}
+        """Holds each value too, so that its id stays unique."""
+        self._depth = 0
+
+    def of_call(self, method: Method, given: dict[str, Any]) -> bytes:
+        given.pop(BY_POSITION, None)
+        return self._members(
+            given, method.types, {name: partial(method.defaults.get, name) for name in method.defaults}
+        )
+
+    def _value(self, value: Any, declared: Type = ANY) -> bytes:
+        if type(value) in (float, Decimal):
+            return _number(value)
+        if type(value) in codec.ATOMS:
+            return codec.write(value)
+        if (key := (id(value), declared)) not in self._digests:
+            if self._depth == _DEPTH_MAX:
+                raise ValueError
+            self._depth += 1
+            self._digests[key] = _tagged(sha256(self._compound(value, declared)).digest()), value
+            self._depth -= 1
+        return self._digests[key][0]
+
+    def _compound(self, value: Any, declared: Type) -> bytes:
+        kind = type(value)
+        if isinstance(value, StandIn):
+            return self._instance(value.parts, member_name(value))
+        if self._is_json and kind is dict:
+            return self._json_object(value, _only(declared, Record, Dictionary))
+        if kind is list:
+            return b"[" + b"".join(map(self._value, value, item_types(_only(declared, Collection, Row), value)))
+        if kind is datetime:
+            return sort_key(value)
+        if isinstance(value, dict) and kind is not OrderedDict:
+            return b"{" + _sorted(self._value(key) + self._value(one) for key, one in value.items())
+        if isinstance(value, set | frozenset):
+            return b"<" + _sorted(map(self._value, value))
+        return b"#%c" % FORMS[kind].tag + b"".join(map(self._value, FORMS[kind].parts(value)))
+
+    def _instance(self, parts: Parts, member: str | None) -> bytes:
+        fields = dict(plain(parts._replace(base=())))
+        if ITEMS in fields:  # a named tuple
+            fields |= zip(fields.pop(ITEMS).split(), *parts.base, strict=True)
+        elif parts.base and member is None:
+            fields[""] = parts.base[0]
+        layout = self._scope.find(parts.name, parts.module)
+        return b"." + codec.write(parts.name) + self._members(fields, {}, {} if layout is None else layout.fields)
+
+    def _json_object(self, value: dict[str, Any], declared: Type) -> bytes:
+        if not isinstance(declared, Record):
+            return b"{" + self._members(value, dict.fromkeys(value, declared.parts[-1] if declared.parts else ANY), {})
+        layout = layout_of(declared.cls)
+        return b"{" + self._members(value, declared.fields, {} if layout is None else layout.fields)
+
+    def _members(self, members: dict[str, Any], types: Mapping[str, Type], defaults: _Defaults) -> bytes:
+        kept = []
+        for name, value in members.items():
+            declared = types.get(name, ANY) if self._is_json else ANY
+            written = self._value(value, declared)
+            if (make := defaults.get(name)) is None or written != self._default(make(), declared):
+                kept.append(codec.write(name) + written)
+        return _sorted(kept)
+
+    def _default(self, value: Any, declared: Type) -> bytes | None:
+        """Encode a default as if a client had sent it. Return None for a sentinel, which none can send."""
+        with suppress(TypeError):
+            sent = value if type(value) in codec.ATOMS else codec.read(codec.write(value), NO_CLASSES)
+            return self._value(as_json_value(sent, declared) if self._is_json else sent, declared)
+        return None
+
+
+def _only(declared: Type, *kinds: type[Type]) -> Type:
+    """The member of a union that is of one of these kinds, or `ANY` unless there is exactly one."""
+    found = [one for one in alternatives(declared) if type(one) in kinds]
+    return found[0] if len(found) == 1 else ANY
+
+
+def _number(value: float | Decimal) -> bytes:
+    key, near = sort_key(value), float(value)
+    is_whole = near.is_integer() and abs(near) < _EXACT_FLOAT_MAX and sort_key(near) == key
+    return codec.write(int(near)) if is_whole else _tagged(key)
+
+
+def _tagged(data: bytes) -> bytes:
+    """Delimit bytes, so that no encoding of an atom equals them."""
+    return encode_plain(Ext(0, data))
+
+
+def _sorted(parts: Iterable[bytes]) -> bytes:
+    return b"".join(sorted(parts))
