@@ -104,3 +104,5 @@ STUCK_ROUNDS: Final = 6  # after a vote to run it, an operation has twice the li
 TIMER_POSITIONS: Final = 6  # a stuck timer is dropped alone
 EQUAL_CALLS: Final = 6  # an idempotency key covers equal arguments, and only a method that has begun uses it up
 ONCE_LIMIT_BY_OWNER: Final = 6  # with `multi_party`, an organisation's clients share one limit for their outcomes
+MIXED_RANGES: Final = 6  # a range of a SortedMap skips the keys that cannot be compared with its bounds
+SUBCLASS_RULES: Final = 6  # with `multi_party`, no built-in call gets around an override in a ready-made class

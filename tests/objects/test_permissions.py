@@ -1,8 +1,12 @@
 """`caller_owner`, `allows` and `keeps`."""
 
+from contextlib import nullcontext
+
 import pytest
 
 import quorate
+from quorate.batteries import Grant, Taken
+from quorate.objects.opened import give_back_call, wait_call
 from quorate.testing import LocalCluster
 
 
@@ -101,3 +105,88 @@ def test_misused_decorators_fail_at_once():
         quorate.allows("read")(lambda self, other: True)
     with pytest.raises(TypeError, match="no replicated class"):
         quorate.keeps(dict)
+
+
+def only_oslo():
+    if quorate.caller_owner() != "oslo":
+        raise PermissionError("only oslo")
+
+
+@quorate.replicated
+class Jobs(quorate.Queue[str]):
+    def take(self, seconds: float) -> Taken[str] | None:
+        only_oslo()
+        return super().take(seconds)
+
+
+@quorate.replicated
+class Gate(quorate.Lock):
+    def acquire(self, seconds: float) -> Grant | None:
+        only_oslo()
+        return super().acquire(seconds)
+
+
+@quorate.replicated
+class Turnstile(quorate.Lock):
+    def release(self, token: int) -> bool:
+        only_oslo()
+        return super().release(token)
+
+
+@quorate.replicated
+class Prices(quorate.Dict[str, int]):
+    def set(self, key: str, value: int) -> None:
+        only_oslo()
+        super().set(key, value)
+
+    @quorate.reads
+    def get(self, key: str) -> int | None:
+        only_oslo()
+        return super().get(key)
+
+
+@quorate.replicated
+class Chores(quorate.Queue[str]):
+    def put_twice(self, item: str) -> None:
+        self.put(item)
+        self.put(item)
+
+
+@pytest.fixture
+def members():
+    cluster = LocalCluster(settings={"multi_party": True})
+    return [cluster.client(name, owner=name) for name in ("oslo", "riga")]
+
+
+@pytest.mark.parametrize(("cls", "state_format", "is_refused"), [(Jobs, 6, True), (Jobs, 5, False), (Chores, 6, False)])
+def test_nobody_gives_back_a_delivery_of_a_queue_with_its_own_rules(members, cls, state_format, is_refused):
+    oslo, riga = members
+    oslo.clock.state_format, jobs = state_format, oslo.open(cls, "j")
+    jobs.put("pay out")
+    taken = jobs.take(100)
+    with pytest.raises(LookupError, match="multi_party") if is_refused else nullcontext():
+        riga.together(give_back_call(riga.open(cls, "j"), taken.number))
+    assert jobs.done(taken.number) == is_refused
+
+
+def test_nobody_blocks_a_lock_with_its_own_rules_by_waiting(members):
+    oslo, riga = members
+    with pytest.raises(LookupError, match="multi_party"):
+        riga.together(wait_call(riga.open(Gate, "g"), 1, is_waiting=True))
+    assert oslo.open(Gate, "g").acquire(30) is not None
+    turnstile = oslo.open(Turnstile, "t")
+    assert turnstile.acquire(30).token < turnstile.acquire(30, wait=60).token
+
+
+@pytest.mark.parametrize("is_native", [False, True])
+def test_inherited_special_methods_get_around_no_override(members, is_native):
+    oslo, riga = members
+    if is_native and (direct := oslo.clock.service._native):
+        oslo.clock.service.execute = direct.execute
+    ours, theirs = (one.open(Prices, "p") for one in members)
+    ours["tea"] = 5
+    with pytest.raises(LookupError, match="multi_party"):
+        riga.together(quorate.call(theirs.__setitem__, "tea", 1))
+    with pytest.raises(PermissionError, match="only oslo"):
+        theirs["tea"]
+    assert (ours["tea"], "tea" in ours, list(ours), len(ours)) == (5, True, ["tea"], 1)

@@ -84,11 +84,68 @@ def test_it_agrees_with_sortedcontainers(replica_of, monkeypatch, kind):
     assert copy.popitem() == model.popitem()
 
 
+def any_key(random, depth=0):
+    if depth < 2 and random.random() < 0.6:
+        return tuple(any_key(random, depth + 1) for _ in range(random.randrange(4)))
+    number, zone = random.randint(1, 3), random.choice((None, UTC))
+    moments = datetime(2030, 1, number, tzinfo=zone), time(number, tzinfo=zone), date(2030, 1, number)
+    return random.choice((number, number, number, str(number), *moments))
+
+
+def is_between(start, key, stop):
+    try:
+        return (start is None or start <= key) and (stop is None or key < stop)
+    except TypeError:
+        return False
+
+
+def test_a_range_has_the_keys_that_python_finds_between_its_bounds():
+    random = Random(1)
+    entries = quorate.SortedMap({any_key(random): 0 for _ in range(600)})
+    order = list(entries)
+    for _ in range(400):
+        start, stop = (random.choice((None, any_key(random), random.choice(order))) for _ in range(2))
+        reverse, pages = random.random() < 0.5, []
+        while page := entries.range(start, stop, limit=40, reverse=reverse, after=pages[-1] if pages else None):
+            pages += (key for key, _ in page)
+        assert pages == [key for key in order if is_between(start, key, stop)][:: -1 if reverse else 1]
+
+
+@quorate.replicated
+class Diary:
+    events: quorate.SortedMap[tuple[datetime, int], str] = quorate.SortedMap()
+
+    def add(self, when: datetime) -> None:
+        self.events[when, 0] = str(when.day)
+
+    @quorate.reads
+    def between(self, start: object, stop: object) -> list[str]:
+        return [text for _, text in self.events.range(start, stop)]
+
+    @quorate.reads
+    def before(self, when: datetime) -> object:
+        return self.events.before((when,))
+
+
+def test_a_key_without_a_zone_spoils_no_range_from_format_6_on(replica_of):
+    diary = (replica := replica_of(Diary)).open(Diary, "d")
+    first, fifth, tenth = (datetime(2030, 1, day, tzinfo=UTC) for day in (1, 5, 10))
+    replica.state_format = 5
+    diary.add(fifth)
+    diary.add(datetime(2030, 1, 20))
+    assert diary.between(None, (tenth,)) == ["20", "5"]
+    with pytest.raises(TypeError, match="cannot be compared"):
+        diary.between((first,), (tenth,))
+    replica.state_format = 6
+    assert diary.between((first,), (tenth,)) == diary.between(None, (tenth, float("inf"))) == ["5"]
+    assert diary.before(fifth) is None
+    for bound in (first, (first.date(),), (fifth, "0")):
+        with pytest.raises(TypeError, match="cannot be compared"):
+            diary.between(bound, None)
+
+
 def test_mistakes_are_refused_and_change_nothing():
     entries = quorate.SortedMap({(name, datetime(2030, 1, 1, tzinfo=UTC)): 1 for name in "abc"})
-    for bound in ("b", ("b", date(2030, 1, 1)), ("b", datetime(2030, 1, 1))):
-        with pytest.raises(TypeError, match="cannot be compared"):
-            entries.range(bound)
     for key in (None, ("a", frozenset()), Decimal("NaN"), "x" * 5000):
         with pytest.raises((TypeError, ValueError), match="key of"):
             entries[key] = 1

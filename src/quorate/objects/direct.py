@@ -158,7 +158,8 @@ def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
 
 
 def _methods(served: Served, stored: StoredClass, state_format: int) -> dict[str, Method]:
-    methods = stored.kind.methods
+    shortcuts = served.shortcuts_of(stored.kind.cls)
+    methods = {name: method for name, method in stored.kind.methods.items() if name not in shortcuts}
     if state_format < features.JSON_CALLS:
         return methods
     in_json = partial(JsonMethod, hides_excluded=served.hides_excluded)

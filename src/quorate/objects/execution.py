@@ -215,13 +215,7 @@ class Execution:
             return write_catalogue(self._served.catalogue)
         if method is RESUME:
             return codec.write(self._lift_penalties())
-        if self._rows.get(penalties.ROW) is not None:
-            penalties.refuse_if_suspended(self._rows, self._context.client, penalties.title_of(stored, call.method))
-        prefixes = self._context.prefixes
-        if prefixes and not stored.key_of(call.name).startswith(prefixes):
-            raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
-        if self._served.kept and call.method not in (NAMES, SHOW.name):
-            self._refuse_if_kept(stored, call.name)
+        self._refuse_unless_open(stored, method, call)
         self._tickets = {}
         arguments, result = stored.codecs_of(method) if has_types else NO_CODECS
         if (bound := arguments.read(call.arguments)) is UNHANDLED:
@@ -234,6 +228,20 @@ class Execution:
         if stored.is_neutral and has_types:
             write = self._served.write_for_any_client
         return as_one_call(self._run, stored, call.name, method, bound, write, call)
+
+    def _refuse_unless_open(self, stored: StoredClass, method: Method, call: Call) -> None:
+        """Raise unless this client may send the call at all."""
+        if self._rows.get(penalties.ROW) is not None:
+            penalties.refuse_if_suspended(self._rows, self._context.client, penalties.title_of(stored, call.method))
+        prefixes = self._context.prefixes
+        if prefixes and not stored.key_of(call.name).startswith(prefixes):
+            raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
+        if self._served.kept and call.method not in (NAMES, SHOW.name):
+            self._refuse_if_kept(stored, call.name)
+        is_guarded = self._service.authority.is_multi_party and self._context.state_format >= features.SUBCLASS_RULES
+        if is_guarded and method.name in self._served.shortcuts_of(stored.kind.cls):
+            # As for an unknown method, so that clients fall back to the public ones.
+            raise LookupError(f"with multi_party, {stored.kind.name} has no {method.name}: call its public methods")
 
     def _lift_penalties(self) -> int:
         """With `multi_party` an administrator cannot lift those of its own organisation."""

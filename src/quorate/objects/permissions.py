@@ -6,6 +6,8 @@ from collections.abc import Callable
 from typing import Any, Final, Literal, TypeVar, get_args, get_origin
 
 from quorate.objects.classes import kind_of
+from quorate.objects.deliveries import GIVE_BACK
+from quorate.objects.lock_queues import WAIT
 from quorate.objects.methods import Method, served_parameters
 
 _Class = TypeVar("_Class")
@@ -64,3 +66,14 @@ def checks_of(cls: type, operation: BuiltIn) -> list[Method]:
     members = ((name, one) for base in cls.__mro__ for name, one in vars(base).items() if callable(one))
     names = {name for name, one in members if operation in getattr(one, "__dict__", {}).get(_ALLOWS, ())}
     return [Method(cls, name, getattr(cls, name), only_reads=True) for name in sorted(names)]
+
+
+def shortcuts_of(cls: type) -> frozenset[str]:
+    """Return the calls that would get around the overrides in a subclass of a ready-made class: `*give back` undoes a
+    `take`, `*wait` blocks an `acquire`, and an inherited `__setitem__` does what `set` does. Clients can do without."""
+    bases = [base for base in cls.__mro__[1:] if base.__module__ == "quorate.batteries"]
+    methods = {name: method.function for base in bases for name, method in kind_of(base).methods.items()}
+    inherited = {name for name, function in methods.items() if getattr(cls, name) is function}
+    if inherited == methods.keys():
+        return frozenset()
+    return frozenset({WAIT.name, GIVE_BACK.name, *(name for name in inherited if name.startswith("__"))})

@@ -15,7 +15,7 @@ from quorate.objects.classes import Kind
 from quorate.objects.code.agreed_values import PATCHES
 from quorate.objects.evolution.conversions import Stage
 from quorate.objects.evolution.migrations import Catalogue, Declared, Migration, history_of_built_in
-from quorate.objects.permissions import checks_of, kept_by
+from quorate.objects.permissions import checks_of, kept_by, shortcuts_of
 from quorate.objects.stored import StoredClass
 from quorate.objects.surroundings import LOCAL_VALUES
 from quorate.objects.values import codec
@@ -32,6 +32,7 @@ class Served:
         self.catalogue: Final = catalogue
         self._use: Final = use
         self.checks_of: Final = cache(checks_of)
+        self.shortcuts_of: Final = cache(shortcuts_of)
         self.began_in_format_2: Final = catalogue.lenient is not None
         self._version = catalogue.version or ""
         """The version whose modules are currently loaded."""

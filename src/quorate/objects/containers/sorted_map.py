@@ -10,6 +10,8 @@ import operator
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from datetime import datetime
+from decimal import Decimal
 from itertools import islice
 from typing import Any, Final, TypeVar
 
@@ -22,8 +24,10 @@ from quorate.objects.containers.map import Map
 from quorate.objects.evolution.outdated import OUTDATED, fail_call
 from quorate.objects.rows import Entry, new_prefix
 from quorate.objects.surroundings import has_feature
+from quorate.objects.values.display import alternatives, item_types
 from quorate.objects.values.forms import FORMS, add_form, paired
-from quorate.objects.values.order import sort_key
+from quorate.objects.values.hints import Collection, Record, Scalar, Type
+from quorate.objects.values.order import SORTABLE, incomparable_spans, sort_key
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
@@ -47,7 +51,8 @@ class SortedMap(Map[_Key, _Value]):
         """Return up to *limit* pairs of key and value with `start <= key < stop`. None means no bound.
 
         With *reverse*, the greatest key comes first. For the next page, pass the last key as *after*; it need not exist
-        any more. Raises TypeError if a bound cannot be compared with the keys.
+        any more. Keys that cannot be compared with *start* or *stop* are left out. Raises TypeError if that is because
+        the bound has another type than the annotation of the keys.
 
         Example: `self.payments.range((monday,), (friday,), limit=100)`
         """
@@ -57,7 +62,11 @@ class SortedMap(Map[_Key, _Value]):
         high = END if stop is None else self._bound(stop)[0]
         if after is not None:
             low, high = _remainder(low, high, self._bound(after)[1], reverse)
-        return [self._item(key[offset:]) for key, offset in self._scan(low, high, reverse, limit)]
+        bounds = [one for one in (start, stop) if one is not None and has_feature(features.MIXED_RANGES)]
+        found: list[tuple[bytes, int]] = []
+        for span in _comparable_spans(low, high, bounds)[:: -1 if reverse else 1]:
+            found += self._scan(*span, reverse, None if limit is None else limit - len(found))
+        return [self._item(key[offset:]) for key, offset in found]
 
     def after(self, key: _Key | None, count: int) -> list[_Key]:
         """Return up to *count* keys that are greater than *key*, or the first ones if it is None."""
@@ -65,13 +74,17 @@ class SortedMap(Map[_Key, _Value]):
 
     def before(self, key: _Key) -> _Key | None:
         """The greatest key that is less than *key*, or None."""
-        return next((found for found, _ in self.range(after=key, limit=1, reverse=True)), None)
+        stop = key if has_feature(features.MIXED_RANGES) else None
+        return next((found for found, _ in self.range(stop=stop, after=key, limit=1, reverse=True)), None)
 
     def _bound(self, bound: Any) -> tuple[bytes, bytes]:
         """Return a bound's sort key and index key. Python compares it with its neighbours, because the index would
-        silently put a `date` before every `datetime`."""
+        silently put a `date` before every `datetime`. Not so if the bound has the declared type: then the odd one is
+        the neighbour, which another caller may have stored."""
         whole, length = self._index_item(self._find(bound)[0], bound)
         position = whole[:length]
+        if has_feature(features.MIXED_RANGES) and _is_declared(self._contents.key, bound):
+            return position, whole
         for key, offset in self._scan(b"", position, True, 1) + self._scan(position, END, False, 1):
             try:
                 operator.lt(bound, self._key(key[offset:], self._known(key[offset:])))
@@ -173,6 +186,34 @@ class SortedMap(Map[_Key, _Value]):
 def _remainder(low: bytes, high: bytes, last: bytes, reverse: bool) -> tuple[bytes, bytes]:
     """Narrow a range of index keys to those that a scan visits after *last*."""
     return (low, min(high, last)) if reverse else (max(low, last + b"\0"), high)
+
+
+def _comparable_spans(low: bytes, high: bytes, bounds: list[Any]) -> list[tuple[bytes, bytes]]:
+    """Split a range of index keys, in ascending order, so that it skips those that one of the bounds cannot judge."""
+    spans = []
+    for first, end in sorted(span for bound in bounds for span in incomparable_spans(bound)):
+        if low < min(first, high):
+            spans.append((low, min(first, high)))
+        low = max(low, end)
+    return [*spans, (low, high)] if low < high or not spans else spans
+
+
+def _is_declared(declared: Type, bound: Any) -> bool:
+    """Whether a bound is comparable with keys of the declared type. It may be a shorter tuple, or another number."""
+    for one in alternatives(declared):
+        if isinstance(one, Scalar):
+            if _group_of(one.hint) == _group_of(type(bound)):
+                return True
+        elif isinstance(bound, tuple):
+            if all(map(_is_declared, item_types(one, bound), bound)):
+                return True
+        elif not isinstance(one, Collection | Record):
+            return True
+    return False
+
+
+def _group_of(cls: type) -> object:
+    return next((group for group in (int | float | Decimal, datetime, *SORTABLE) if issubclass(cls, group)), None)
 
 
 def _decode(*parts: Any) -> SortedMap[Any, Any]:

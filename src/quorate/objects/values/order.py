@@ -5,6 +5,7 @@ The first byte names the kind of value. No encoding is a prefix of another, so t
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, Final
@@ -37,6 +38,17 @@ def sort_key(key: Any) -> bytes:
     if isinstance(key, UUID):
         return b"u" + key.bytes
     raise TypeError(f"a {type(key).__name__} cannot be the key of a SortedMap: {SORTABLE_TEXT}")
+
+
+def incomparable_spans(key: Any, prefix: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+    """Yield the spans `low <= sort key < high` of all keys that Python cannot compare with *key*. Two tuples are
+    compared at the first item in which they differ, and *prefix* encodes the items before that."""
+    kind = sort_key(key)[: 2 if isinstance(key, datetime | time) else 1]
+    yield prefix + b"\1", prefix + kind  # a zero byte ends a shorter tuple
+    yield prefix + kind[:-1] + bytes([kind[-1] + 1]), prefix + b"\xff"
+    for item in key if isinstance(key, tuple) else ():
+        yield from incomparable_spans(item, prefix + kind)
+        kind += sort_key(item)
 
 
 def _terminated(data: bytes) -> bytes:
