@@ -158,7 +158,7 @@ def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
 
 
 def _methods(served: Served, stored: StoredClass, state_format: int) -> dict[str, Method]:
-    shortcuts = served.shortcuts_of(stored.kind.cls)
+    shortcuts = served.shortcuts[stored.name]
     methods = {name: method for name, method in stored.kind.methods.items() if name not in shortcuts}
     if state_format < features.JSON_CALLS:
         return methods

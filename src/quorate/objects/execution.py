@@ -50,7 +50,7 @@ from quorate.objects.permissions import BuiltIn
 from quorate.objects.rows import ChangedRows, Rows, next_number
 from quorate.objects.served import Served
 from quorate.objects.stored import Fields, Loaded, StoredClass, shapes_in
-from quorate.objects.surroundings import LOCAL_VALUES
+from quorate.objects.surroundings import LOCAL_VALUES, is_refusal
 from quorate.objects.timers import Timer, arguments_of, method_named
 from quorate.objects.values import codec
 from quorate.objects.values.typed import NO_CODECS, UNHANDLED
@@ -167,7 +167,7 @@ class Execution:
         self._generators: dict[str, Random] = {}
         self._called: type | None = None
         """The class that the client or the timer has called."""
-        self.begun: Call | None = None
+        self._begun: Call | None = None
         """The last call whose method has begun."""
 
     @property
@@ -204,6 +204,10 @@ class Execution:
         finally:  # checks of arguments and migrations run the user's code too
             self._served.class_values.refuse_changes()
 
+    def has_refused(self, call: object, error: Exception) -> bool:
+        """Whether the error of a call is Quorate's rather than the method's, so that it uses up no idempotency key."""
+        return self._context.state_format >= features.EQUAL_CALLS and (call is not self._begun or is_refusal(error))
+
     def _call(self, call: Call, has_types: bool) -> bytes:
         stored, method = method_of(self._served, call, self._context.state_format)
         self._called = stored.kind.cls
@@ -239,7 +243,7 @@ class Execution:
         if self._served.kept and call.method not in (NAMES, SHOW.name):
             self._refuse_if_kept(stored, call.name)
         is_guarded = self._service.authority.is_multi_party and self._context.state_format >= features.SUBCLASS_RULES
-        if is_guarded and method.name in self._served.shortcuts_of(stored.kind.cls):
+        if is_guarded and method.name in self._served.shortcuts[stored.name]:
             # As for an unknown method, so that clients fall back to the public ones.
             raise LookupError(f"with multi_party, {stored.kind.name} has no {method.name}: call its public methods")
 
@@ -320,7 +324,7 @@ class Execution:
         self._only_reads = method.only_reads
         try:
             target = self._use(stored, name, is_stored=not method.only_reads)
-            self.begun = call
+            self._begun = call
             result = method.write_result(method.run(target, bound), write)
         except Exception:
             self._refuse_changed_module_values(stored, None)

@@ -32,7 +32,6 @@ class Served:
         self.catalogue: Final = catalogue
         self._use: Final = use
         self.checks_of: Final = cache(checks_of)
-        self.shortcuts_of: Final = cache(shortcuts_of)
         self.began_in_format_2: Final = catalogue.lenient is not None
         self._version = catalogue.version or ""
         """The version whose modules are currently loaded."""
@@ -76,6 +75,11 @@ class Served:
             for name, prefix in kept_by(keeper.kind.cls):
                 kept.setdefault(name, {})[prefix] = keeper.kind.name
         return kept
+
+    @cached_property
+    def shortcuts(self) -> dict[str, frozenset[str]]:
+        """The calls that `multi_party` refuses (`shortcuts_of`), by the storage name of their class."""
+        return {name: shortcuts_of(stored.kind.cls) for name, stored in self.classes.items()}
 
     @cached_property
     def read_methods(self) -> set[tuple[str, str]]:

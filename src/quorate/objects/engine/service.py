@@ -180,8 +180,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         try:
             calls = decode_calls(operation)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            self._may_succeed_later |= context.state_format >= features.EQUAL_CALLS
-            return encode_undecodable(error, context)
+            return self._undecodable(error, context)
         rows, opened = ChangedRows(self.table), self.objects_opened
         execution = None if served is None else Execution(served, self, context, rows)
         has_types = execution is not None and calls[:1] == [WITH_TYPES]
@@ -201,8 +200,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             if served is not None and rows.changed:
                 self._refuse_growth(served, calls[has_types:], rows, context)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
-            has_begun = execution is not None and execution.begun is surroundings.call and not is_refusal(error)
-            self._may_succeed_later |= context.state_format >= features.EQUAL_CALLS and not has_begun
+            self._may_succeed_later |= execution is not None and execution.has_refused(surroundings.call, error)
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
             return call_nested(self._raised, error, index, has_types, context.state_format)
         finally:
@@ -212,12 +210,15 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             if execution is not None and (not is_free or opened != self.objects_opened):
                 self.request_budget[0] -= execution.work
         answer = encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
-        if served is not None and not self.table.is_asked and not is_free:
-            self.raise_own_trouble(None)
-            if len(answer) > self.reply_bytes_max:  # the protocol drops it, so the call must change nothing
-                return answer
-        self.write(rows)
+        if served is not None and not self.table.is_asked and not is_free and len(answer) > self.reply_bytes_max:
+            self.raise_own_trouble(None)  # the protocol drops the answer, so the call must change nothing
+        else:
+            self.write(rows)
         return answer
+
+    def _undecodable(self, error: Exception, context: Context) -> bytes:
+        self._may_succeed_later |= context.state_format >= features.EQUAL_CALLS
+        return encode_undecodable(error, context)
 
     def _refuse_growth(self, served: Served, calls: list[Call], rows: ChangedRows, context: Context) -> None:
         try:
