@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import lru_cache
 from hashlib import sha256
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Final
 
 from msgspec import DecodeError, Meta, Struct, ValidationError, convert, json, structs
 
@@ -26,7 +26,19 @@ from quorate.messages.approvals import ApprovalCount
 from quorate.messages.members import CHAIN_BYTES_MAX, Membership, Transition, decode_members, encode_members
 from quorate.messages.members import HexKey as HexKey
 from quorate.messages.members import Member as Member
-from quorate.messages.protocol import REPLICAS_MAX, WINDOW_MAX, Natural
+from quorate.messages.protocol import REPLICAS_MAX, Natural
+from quorate.settings import DEFAULT_DURABILITY as DEFAULT_DURABILITY
+from quorate.settings import NEVER_LIVE as NEVER_LIVE
+from quorate.settings import NEWER_SWITCHES as NEWER_SWITCHES
+from quorate.settings import OPERATION_WORK_MS as OPERATION_WORK_MS
+from quorate.settings import SETTING_CLASSES as SETTING_CLASSES
+from quorate.settings import SETTING_COMMENTS as SETTING_COMMENTS
+from quorate.settings import Settings as Settings
+from quorate.settings import check_settings as check_settings
+from quorate.settings import new_settings as new_settings
+from quorate.settings import recovery_interval_min_ms as recovery_interval_min_ms
+from quorate.settings import shared_settings as shared_settings
+from quorate.settings import stated_settings as stated_settings
 
 FORMAT: Final = 2
 """The version of the configuration file of a new cluster. Format 1 has no `state_format`."""
@@ -35,221 +47,6 @@ NEWEST_FORMAT: Final = 3
 
 KEY_PREFIX_MAX: Final = 128
 KeyPrefix = Annotated[str, Meta(min_length=1, max_length=KEY_PREFIX_MAX)]
-
-
-REFRESH_INTERVALS: Final = 10
-"""Minimum lifetime of session keys, in status intervals. If keys changed with every STATUS, receivers would always have
-discarded the keys needed to verify it."""
-
-
-DEFAULT_DURABILITY: Final = "sync"
-"""Durability of a new cluster, and of a `cluster.toml` that omits the setting."""
-OPERATION_WORK_MS: Final = 1000
-CALL_CPU_MS: Final = 60_000
-CHECKPOINT_BYTES: Final = 32 << 20
-
-
-class Settings(Struct, frozen=True, forbid_unknown_fields=True):
-    """The settings of a cluster, each described in `SETTING_COMMENTS`. Durations are in milliseconds, sizes in bytes.
-
-    The defaults here are those of the bare protocol, without disks. Create a real cluster's with `new_settings`."""
-
-    checkpoint_interval: Annotated[int, Meta(ge=1, le=WINDOW_MAX // 2)] = 128
-    request_authentication: Literal["signature", "mac"] = "signature"
-    replica_authentication: Literal["mac", "signature"] = "mac"
-    view_change_timeout_ms: Annotated[int, Meta(ge=1)] = 1000
-    view_change_timeout_max_ms: Annotated[int, Meta(ge=1)] = 60_000
-    status_interval_ms: Annotated[int, Meta(ge=1)] = 100
-    clock_skew_ms: Annotated[int, Meta(ge=1)] = 5000
-    batch_requests_max: Annotated[int, Meta(ge=1, le=1024)] = 256
-    batch_bytes_max: Annotated[int, Meta(ge=1024)] = 4 << 20
-    request_bytes_max: Annotated[int, Meta(ge=1024)] = 2 << 20
-    batches_in_flight: Annotated[int, Meta(ge=1)] = 4
-    reply_bytes_max: Annotated[int, Meta(ge=1024)] = 16 << 20
-    waiting_requests_max: Annotated[int, Meta(ge=16)] = 8192
-    waiting_bytes_per_client_max: Annotated[int, Meta(ge=1024)] = 16 << 20
-    client_requests_per_second: Annotated[int, Meta(ge=1)] = 100_000
-    client_bytes_per_second: Annotated[int, Meta(ge=1024)] = 128 << 20
-    sessions_per_client: Annotated[int, Meta(ge=1, le=4096)] = 64
-    scrub_interval_ms: Annotated[int, Meta(ge=0)] = 250
-    durability: Literal["sync", "async", "memory"] = "memory"
-    tentative_execution: bool = True
-    commit_delay_ms: Annotated[int, Meta(ge=0, le=1000)] = 10
-    digest_replies: bool = True
-    separate_requests: bool = True
-    read_only_path: bool = True
-    slow_primary_factor: Annotated[int, Meta(ge=0, le=1000)] = 4
-    transport: Literal["tcp", "tls"] = "tcp"
-    key_refresh_ms: Annotated[int, Meta(ge=0, le=2**31)] = 0
-    recovery_pause_ms: Annotated[int, Meta(ge=0, le=2**31)] = 10_000
-    recovery_interval_ms: Annotated[int, Meta(ge=0, le=2**40)] = 0
-    operation_work_ms: Annotated[int, Meta(ge=1, le=600_000)] = OPERATION_WORK_MS
-    checkpoint_bytes: Annotated[int, Meta(ge=1024)] = CHECKPOINT_BYTES
-    early_proposals: bool = False
-    multi_party: bool = False
-    once_bytes_per_client_max: Annotated[int, Meta(ge=1024, le=2**40)] = 1 << 30
-    call_cpu_ms: Annotated[int, Meta(ge=0, le=2**31)] = 0
-    history_bytes: Annotated[int, Meta(ge=0, le=2**40)] = 0
-
-    @property
-    def window(self) -> int:
-        """L, the distance between the low and high watermarks: twice the checkpoint interval K (facts 1.5)."""
-        return 2 * self.checkpoint_interval
-
-
-SETTING_COMMENTS: Final = {
-    "checkpoint_interval": "sequence numbers between checkpoints (K); the log window is twice this",
-    "request_authentication": '"signature", or "mac": faster, but a faulty client can force view changes',
-    "replica_authentication": '"mac", or "signature": slower, but third parties can verify replicas\' messages',
-    "view_change_timeout_ms": "how long a request may wait before a view change; doubles after each failed one",
-    "view_change_timeout_max_ms": "maximum view-change timeout",
-    "status_interval_ms": "interval between a replica's requests for missing messages; ten times this if it lacks none",
-    "clock_skew_ms": "maximum difference between the primary's clock and a backup's; keep it below five minutes",
-    "batch_requests_max": "maximum number of requests in a batch",
-    "batch_bytes_max": "maximum size of a batch",
-    "request_bytes_max": "maximum size of a request; at most batch_bytes_max",
-    "batches_in_flight": "maximum number of batches that the primary orders concurrently",
-    "reply_bytes_max": "maximum size of one operation's result; a larger one is not returned",
-    "waiting_requests_max": "maximum number of requests queued at a replica; more are refused",
-    "waiting_bytes_per_client_max": "maximum size of one client's requests queued at a replica; more are refused",
-    "client_requests_per_second": (
-        "maximum rate at which a replica reads one client's messages, over all its connections"
-    ),
-    "client_bytes_per_second": "maximum rate at which a replica reads one client's bytes, over all its connections",
-    "sessions_per_client": "maximum sessions per connection; a key may have 16 times as many connections, 64 to 8,192",
-    "scrub_interval_ms": "interval between integrity checks of a part of the state, in memory and on disk; 0: never",
-    "durability": '"sync": on disk before the reply; "async": a power cut may lose the last writes; "memory": no disk',
-    "tentative_execution": "execute and answer a batch once it is prepared, one message delay before it commits",
-    "commit_delay_ms": "maximum time that the COMMIT of an answered batch waits to be sent with another message",
-    "digest_replies": "only one replica sends a large result; the others send its digest",
-    "separate_requests": "clients send large requests to all replicas, and the primary orders only their digests",
-    "read_only_path": "answer reads without ordering them; every reply then needs a quorum of replicas",
-    "slow_primary_factor": (
-        "replace a primary that is slower to propose than replicas are to agree, by this factor; 0: never"
-    ),
-    "transport": '"tcp", or "tls": TLS 1.3, with a certificate for every member',
-    "key_refresh_ms": "interval between renewals of a replica's session keys; 0: never",
-    "recovery_pause_ms": "minimum time between two recoveries of one replica",
-    "recovery_interval_ms": "interval between proactive recoveries of each replica, which take turns; 0: never",
-    "operation_work_ms": "work budget of a Redis command, script or transaction; any request is split at a tenth of it",
-    "checkpoint_bytes": "take a checkpoint early after this many bytes of requests, which bounds their memory",
-    "early_proposals": "the primary proposes before its own sync, so a write waits for two syncs in a row, not three",
-    "multi_party": "no organisation can delete shared objects, erase data or change another's clients on its own",
-    "once_bytes_per_client_max": "maximum size of the outcomes stored for one client's idempotency keys",
-    "call_cpu_ms": "CPU time after which a call is interrupted, and dropped if that happens at all replicas; 0: never",
-    "history_bytes": "disk space in which a replica keeps decided batches for `backup --incremental`; 0: none",
-}
-"""The description of each setting, for `cluster.toml` and the manual."""
-
-SettingClass = Literal["local", "restart", "fixed"]
-SETTING_CLASSES: Final[dict[str, SettingClass]] = {
-    "checkpoint_interval": "fixed",
-    "request_authentication": "restart",
-    "replica_authentication": "fixed",
-    "view_change_timeout_ms": "local",
-    "view_change_timeout_max_ms": "local",
-    "status_interval_ms": "local",
-    "clock_skew_ms": "local",
-    "batch_requests_max": "fixed",
-    "batch_bytes_max": "fixed",
-    "request_bytes_max": "fixed",
-    "batches_in_flight": "local",
-    "reply_bytes_max": "fixed",
-    "waiting_requests_max": "local",
-    "waiting_bytes_per_client_max": "local",
-    "client_requests_per_second": "local",
-    "client_bytes_per_second": "local",
-    "sessions_per_client": "fixed",
-    "scrub_interval_ms": "local",
-    "durability": "restart",
-    "key_refresh_ms": "local",
-    "recovery_pause_ms": "fixed",
-    "recovery_interval_ms": "restart",
-    "tentative_execution": "restart",
-    "commit_delay_ms": "local",
-    "digest_replies": "restart",
-    "separate_requests": "restart",
-    "read_only_path": "restart",
-    "slow_primary_factor": "local",
-    "transport": "restart",
-    "operation_work_ms": "fixed",
-    "checkpoint_bytes": "local",
-    "early_proposals": "fixed",
-    "multi_party": "fixed",
-    "once_bytes_per_client_max": "fixed",
-    "call_cpu_ms": "local",
-    "history_bytes": "local",
-}
-"""How each setting can be changed by editing `cluster.toml`.
-
-`local`: one replica at a time. `restart`: at all members while they are stopped. `fixed`: the setting affects stored
-votes or their execution, so a replica accepts a new value only if it has no affected votes on disk
-(`runtime.disk.changed_settings`).
-"""
-
-
-NEWER_SWITCHES: Final = {
-    "early_proposals": features.EARLY_PROPOSALS,
-    "multi_party": features.ORGANISATIONS,
-    "once_bytes_per_client_max": features.IDEMPOTENCY_KEYS,
-    "call_cpu_ms": features.STUCK_VOTES,
-    "history_bytes": features.HISTORY,
-}
-"""Settings that older releases do not know, with the state format that each needs."""
-
-
-def stated_settings(settings: Settings) -> dict[str, object]:
-    """Return the settings as written to files and fingerprints. Newer settings are omitted at their defaults, so that
-    older releases can read the file and the fingerprint stays the same."""
-    newer = {"operation_work_ms": OPERATION_WORK_MS, "checkpoint_bytes": CHECKPOINT_BYTES}
-    return {name: value for name, value in shared_settings(settings).items() if newer.get(name) != value}
-
-
-def shared_settings(settings: Settings) -> dict[str, bool | int | str]:
-    """Return the settings as stored in a `Membership`. `NEWER_SWITCHES` are left out at their bare defaults."""
-    values, bare = structs.asdict(settings), structs.asdict(Settings())
-    return {name: value for name, value in values.items() if name not in NEWER_SWITCHES or value != bare[name]}
-
-
-def new_settings(**changes: Any) -> Settings:
-    """Return the default settings of a new cluster, with *changes* applied.
-
-    `early_proposals` is on by default only with `durability="sync"`, the one mode in which it helps.
-    """
-    durability = changes.setdefault("durability", DEFAULT_DURABILITY)
-    changes.setdefault("early_proposals", durability == "sync")
-    changes.setdefault("call_cpu_ms", CALL_CPU_MS)
-    return Settings(**changes)
-
-
-def check_settings(settings: Settings) -> None:
-    """Raise ConfigurationError if settings contradict each other."""
-    if settings.batch_bytes_max < settings.request_bytes_max:
-        raise ConfigurationError("batch_bytes_max must be at least request_bytes_max")
-    if settings.waiting_bytes_per_client_max < settings.request_bytes_max:
-        raise ConfigurationError("waiting_bytes_per_client_max must be at least request_bytes_max")
-    if settings.view_change_timeout_max_ms < settings.view_change_timeout_ms:
-        raise ConfigurationError("view_change_timeout_max_ms must be at least view_change_timeout_ms")
-    if 0 < settings.key_refresh_ms < REFRESH_INTERVALS * settings.status_interval_ms:
-        raise ConfigurationError(
-            f"key_refresh_ms must be 0, or at least {REFRESH_INTERVALS} times status_interval_ms: what is lost is "
-            "repeated in that time, under the same keys"
-        )
-
-
-def recovery_interval_min_ms(settings: Settings, replica_count: int) -> int:
-    """Return the shortest `recovery_interval_ms` at which proactive recoveries cannot overlap.
-
-    If two of four replicas recover at once, the cluster stops for good. The interval has one time slot per replica, and
-    recoveries start at least half a slot apart. That gap must cover the clock skew, plus two timeouts of at least a
-    second in which the next replica notices that the previous one is down.
-    """
-    half_slot = settings.clock_skew_ms + 2 * max(settings.view_change_timeout_ms, 1000)
-    return max(2 * half_slot * replica_count, settings.recovery_pause_ms)
-
-
-NEVER_LIVE: Final = ("durability", "transport")
-"""Settings that a live reconfiguration cannot change, because they need other files in each member's folder."""
 
 
 def settings_in(membership: Membership, state_format: int = STATE_FORMAT) -> Settings:

@@ -15,7 +15,7 @@ SOURCE = Path(__file__).parents[2] / "src" / "quorate"
 FILES = sorted(SOURCE.rglob("*.py"))
 
 SERVICE_BASES = ("services.registry", "services.table")
-INNER_PARTS = {"objects.engine": "services", **dict.fromkeys(SERVICE_BASES, "services")}
+INNER_PARTS = {"settings": "config", "objects.engine": "services", **dict.fromkeys(SERVICE_BASES, "services")}
 """Modules with rules of their own, and the part with which others may import them."""
 
 MAY_IMPORT: dict[str, set[str]] = {
@@ -26,7 +26,8 @@ MAY_IMPORT: dict[str, set[str]] = {
     "features": set(),
     "host": set(),
     "messages": {"errors"},
-    "config": {"errors", "messages"},
+    "settings": {"errors", "messages"},
+    "config": {"errors", "messages", "settings"},
     "waiters": set(),
     "lease_grace": set(),
     "core": {"config", "errors", "messages"},

@@ -13,7 +13,7 @@ from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.config import SETTING_CLASSES, Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder, create_cluster, load_replica
-from quorate.runtime.disk.changed_settings import DEPENDS_ON, MAY_GROW
+from quorate.runtime.disk.changed_settings import MAY_GROW
 from quorate.runtime.disk.durability import find, let_recover, owner_of, storage_of
 from quorate.runtime.lifetime import mark_started
 from quorate.storage.conditions import CONDITIONS_FILE
@@ -107,10 +107,9 @@ def refusal(folder):
     return str(raised.value)
 
 
-def test_every_setting_has_a_class_and_every_fixed_one_a_check() -> None:
+def test_every_setting_has_another_value_to_try() -> None:
     assert set(SETTING_CLASSES) == set(OTHER) == set(Settings.__struct_fields__)
     assert all(getattr(USUAL, name) != value for name, value in OTHER.items())
-    assert {name for name, kind in SETTING_CLASSES.items() if kind == "fixed"} == set(DEPENDS_ON) & set(OTHER)
 
 
 @pytest.mark.parametrize("batches", long_except([8, 11], [11]), ids=["at a checkpoint", "with a log"])

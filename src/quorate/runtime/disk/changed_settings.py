@@ -12,7 +12,6 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from quorate.config import NEWER_SWITCHES, Settings
 from quorate.core.tables import decode_snapshot
 from quorate.errors import ConfigurationError, MalformedMessage
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder
@@ -27,6 +26,7 @@ from quorate.messages.records import (
     ViewRecord,
 )
 from quorate.services.registry import describe
+from quorate.settings import ABOUT, NEWER_SWITCHES, Settings
 
 _BY_BACKUP: Final = (
     "To change it, run `quorate backup` with the old value and without clients; then stop the replicas, edit "
@@ -92,19 +92,13 @@ def _begins_empty(stored: Stored) -> bool:
     return not stored.stable and _has_votes(stored)
 
 
+_HAS_RECORDS: Final[dict[str, Callable[[Stored], bool]]] = {
+    "log": _has_log,
+    "votes": _has_votes,
+    "recoveries": lambda stored: _has_votes(stored) or stored.has_recoveries,
+}
 DEPENDS_ON: Final[dict[str, Callable[[Stored], bool]]] = {
-    "checkpoint_interval": lambda stored: _has_votes(stored) or stored.has_recoveries,
-    "replica_authentication": _has_votes,
-    "early_proposals": _has_votes,
-    "multi_party": _has_votes,
-    "batch_requests_max": _has_log,
-    "batch_bytes_max": _has_log,
-    "request_bytes_max": _has_log,
-    "reply_bytes_max": _has_log,
-    "operation_work_ms": _has_log,
-    "once_bytes_per_client_max": _has_log,
-    "sessions_per_client": _has_log,
-    "recovery_pause_ms": _has_log,
+    **{name: _HAS_RECORDS[about.affects] for name, about in ABOUT.items() if about.setting_class == "fixed"},
     "state_format": _begins_empty,
     "clients": _begins_empty,
     "replicas": lambda stored: not stored.is_empty,
