@@ -16,6 +16,7 @@ from quorate.auth.authenticator import Scheme, policy_of
 from quorate.config import ClusterConfiguration, Member
 from quorate.core.replica import DISPATCH
 from quorate.core.state import Mode
+from quorate.messages.kinds import MESSAGE_KINDS
 from quorate.messages.protocol import Message
 from support.core.broken_states import BROKEN
 from support.protocol_page import PAGE, ROOT, RULES, rows
@@ -59,6 +60,7 @@ def test_a_messages_row_is_true(row: list[str]) -> None:
     member = Member("127.0.0.1", 7000, "ab" * 32)
     policy = policy_of(ClusterConfiguration("11" * 16, "22" * 16, "counter", (member,), ()))
     assert row[3].startswith(words[policy[kind]])
+    assert row[0].endswith(MESSAGE_KINDS[kind].name)
 
 
 def ids_in_source() -> set[str]:

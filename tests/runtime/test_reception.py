@@ -24,7 +24,9 @@ from quorate.messages.protocol import (
     PrePrepare,
     Reply,
     Request,
+    Stance,
     Status,
+    Stuck,
     ViewChange,
 )
 from quorate.messages.reasons import Reason
@@ -44,8 +46,9 @@ OF_REPLICA_1: list[Message] = [
     Decided((), 1),
     FetchBatches((), 1),
     Batches(1),
+    Stuck(1, A, 0, Stance.STUCK, 1),
 ]
-FORWARDABLE = {"PrePrepare", "Checkpoint", "ViewChange", "NewView"}
+FORWARDABLE = {"PrePrepare", "Checkpoint", "ViewChange", "NewView", "Stuck"}
 REQUEST = Request(CLIENT, 0, 1, ())
 
 

@@ -15,7 +15,6 @@ Replicas need the digest anyway, and Ed25519 over a large request costs many tim
 from __future__ import annotations
 
 from collections.abc import Callable
-from enum import Enum, auto
 from hashlib import blake2b
 from hmac import compare_digest
 from typing import TYPE_CHECKING, Any, Final
@@ -27,34 +26,20 @@ from quorate.core.ports import Opened
 from quorate.errors import AuthenticationFailed
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode, encode_envelope
 from quorate.messages.digests import request_digest
-from quorate.messages.proofs import Attest, Complaint, FetchEvidence, ForProofs
+from quorate.messages.kinds import MESSAGE_KINDS, Direction
+from quorate.messages.kinds import Scheme as Scheme
+from quorate.messages.proofs import ForProofs
 from quorate.messages.protocol import (
-    BackupPieces,
-    Batches,
-    Checkpoint,
-    Commit,
-    Decided,
     FetchBackup,
-    FetchBatches,
     FetchLog,
-    FetchState,
     Inspect,
     Inspection,
-    LogEntries,
     Message,
-    NewConfiguration,
-    NewKey,
-    NewView,
-    Prepare,
-    PrePrepare,
     Reply,
     Request,
-    StatePieces,
-    Status,
-    Stuck,
-    ViewChange,
+    ToClient,
 )
-from quorate.messages.reads import Await, Read, ReadReply
+from quorate.messages.reads import Await, Read
 
 if TYPE_CHECKING:
     from quorate_native import Mailbox
@@ -80,9 +65,6 @@ Check = Callable[[Any, Envelope], bool]
 """Verifies that an envelope comes from the sender named in its message."""
 Question = Inspect | FetchBackup | FetchLog | ForProofs
 """Messages that a client sends to a single replica."""
-_FROM_CLIENTS: Final = frozenset({Inspect, FetchBackup, FetchLog, Read, Await, Attest, FetchEvidence, Complaint})
-_TO_CLIENTS: Final = (Reply, ReadReply, BackupPieces, LogEntries)
-"""Message types that name the client they are addressed to."""
 
 
 class WrongSessionKey(AuthenticationFailed):
@@ -97,54 +79,16 @@ class WrongRequestMac(AuthenticationFailed):
     """A request's MAC for this replica is invalid. The replica that forwarded the request may have had a valid one."""
 
 
-class Scheme(Enum):
-    """How messages of a type are authenticated."""
-
-    SIGNATURE = auto()
-    """A signature. Requests issued by replicas are always signed, even if clients use MACs."""
-    VECTOR = auto()
-    """A vector of MACs, one for each replica (OSDI'99 5.2)."""
-    SINGLE = auto()
-    """One MAC for one receiver."""
-
-
 def policy_of(configuration: ClusterConfiguration) -> dict[type, Scheme]:
     """Return the authentication scheme of each message type under the cluster's settings."""
-    signs_requests = configuration.settings.request_authentication == "signature"
     signs_everything = configuration.settings.replica_authentication == "signature"
-    voted = Scheme.SIGNATURE if signs_everything else Scheme.VECTOR
-    direct = Scheme.SIGNATURE if signs_everything else Scheme.SINGLE
-    return {
-        Request: Scheme.SIGNATURE if signs_requests or signs_everything else Scheme.VECTOR,
-        PrePrepare: voted,
-        Prepare: voted,
-        Commit: voted,
-        Status: voted,
-        Stuck: Scheme.SIGNATURE,
-        Reply: direct,
-        Decided: direct,
-        FetchBatches: direct,
-        Batches: direct,
-        FetchState: direct,
-        StatePieces: direct,
-        Checkpoint: Scheme.SIGNATURE,
-        ViewChange: Scheme.SIGNATURE,
-        NewView: Scheme.SIGNATURE,
-        NewKey: Scheme.SIGNATURE,
-        NewConfiguration: Scheme.SIGNATURE,
-        Inspect: Scheme.SINGLE,
-        Inspection: Scheme.SINGLE,
-        FetchBackup: Scheme.SINGLE,
-        BackupPieces: Scheme.SINGLE,
-        FetchLog: Scheme.SINGLE,
-        LogEntries: Scheme.SIGNATURE,  # a newcomer does not learn the ephemeral keys for MACs to clients
-        Read: Scheme.VECTOR,
-        Await: Scheme.VECTOR,
-        ReadReply: Scheme.SINGLE,
-        Attest: Scheme.SINGLE,
-        FetchEvidence: Scheme.SINGLE,
-        Complaint: Scheme.SINGLE,
+    policy = {
+        cls: Scheme.SIGNATURE if signs_everything and kind.is_signed_on_demand else kind.scheme
+        for cls, kind in MESSAGE_KINDS.items()
     }
+    if configuration.settings.request_authentication == "signature":
+        policy[Request] = Scheme.SIGNATURE
+    return policy
 
 
 def authentication_bytes(configuration: ClusterConfiguration) -> int:
@@ -276,7 +220,7 @@ class ReplicaAuthenticator:
             Scheme.SINGLE: self._has_clients_single_mac,
         }
         self._checks: dict[type, Check] = {
-            kind: (by_client if kind in _FROM_CLIENTS else by_replica)[scheme]
+            kind: (by_client if MESSAGE_KINDS[kind].direction is Direction.FROM_CLIENT else by_replica)[scheme]
             for kind, scheme in self._policy.items()
             if kind is not Request
         }
@@ -322,7 +266,7 @@ class ReplicaAuthenticator:
             authentication = self._keys.key_pair.sign(domain + payload) + mark
         elif scheme is Scheme.VECTOR:
             return _seal_for_all(payload, self._keys.to_replicas, attachments)
-        elif isinstance(message, _TO_CLIENTS):
+        elif isinstance(message, ToClient):
             key = self._keys.client_keys(message.client)[1]
             if not attachments:
                 return _seal_for_one(payload, key)
@@ -349,7 +293,7 @@ class ReplicaAuthenticator:
                 raise error("Request is not authentic")
             return Opened(message, envelope, frame, digest, _digest_mark(envelope.authentication) is not None)
         if not self._checks[type(message)](message, envelope):
-            if not self.is_signed(message) and type(message) not in _FROM_CLIENTS:
+            if not self.is_signed(message) and MESSAGE_KINDS[type(message)].direction is not Direction.FROM_CLIENT:
                 raise WrongSessionKey(message)
             raise AuthenticationFailed(f"{type(message).__name__} is not authentic")
         return Opened(message, envelope, frame)
@@ -545,12 +489,12 @@ class ClientAuthenticator:
         """Encode and authenticate a READ or AWAIT for all replicas. MACs always suffice, as it is never forwarded."""
         return _seal_for_all(encode(read), self._keys.to_replicas)
 
-    def open(self, frame: bytes) -> Reply | ReadReply | Inspection | BackupPieces | LogEntries:
+    def open(self, frame: bytes) -> ToClient | Inspection:
         """Check a message from a replica to a client. Raises MalformedMessage or AuthenticationFailed."""
         envelope = decode_envelope(frame)
         message = decode(envelope.payload)
         senders = len(self._keys.from_replicas)
-        if not isinstance(message, (*_TO_CLIENTS, Inspection)) or message.replica >= senders:
+        if not isinstance(message, (ToClient, Inspection)) or message.replica >= senders:
             raise AuthenticationFailed(f"{type(message).__name__} is not for a client")
         if self._policy[type(message)] is Scheme.SIGNATURE:
             verifier = self._keys.replica_verifiers[message.replica]

@@ -49,13 +49,10 @@ from quorate.core.waiting import WaitingReads, WaitingRequests
 from quorate.errors import AuthenticationFailed
 from quorate.messages.history import History
 from quorate.messages.protocol import (
-    BackupPieces,
     Commit,
-    LogEntries,
     Message,
-    Reply,
+    ToClient,
 )
-from quorate.messages.reads import ReadReply
 from quorate.messages.records import BatchRecord, Record
 
 if TYPE_CHECKING:
@@ -319,9 +316,7 @@ class Core:
         """Forward a frame unchanged."""
         self.outbox.append(Send(receiver, message, frame))
 
-    def reply(
-        self, message: Reply | ReadReply | BackupPieces | LogEntries, attachments: tuple[bytes, ...] = ()
-    ) -> None:
+    def reply(self, message: ToClient, attachments: tuple[bytes, ...] = ()) -> None:
         """Send a reply to a client. Recovering replicas (REC-2) and newcomers (MEMBER-2) send none. Neither is one sent
         to a client whose key is valid for signatures but not for deriving a session key."""
         if self.mode is Mode.RECOVERING or self.mode is Mode.LEARNING:

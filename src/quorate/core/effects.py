@@ -9,8 +9,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from quorate.config import ClusterConfiguration
-from quorate.messages.protocol import BackupPieces, LogEntries, Message, PrePrepare, Reply
-from quorate.messages.reads import ReadReply
+from quorate.messages.protocol import Message, PrePrepare, ToClient
 from quorate.messages.records import Record
 
 
@@ -38,7 +37,7 @@ class Send(NamedTuple):
 class SendReply(NamedTuple):
     """Send this frame to the client named in `message`."""
 
-    message: Reply | ReadReply | BackupPieces | LogEntries
+    message: ToClient
     frame: bytes
 
 

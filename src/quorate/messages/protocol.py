@@ -302,11 +302,12 @@ class Stuck(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, ta
     """From 1 on. Before state format 6 there is only one vote, and the field is not sent."""
 
 
+ToClient = Reply | ReadReply | BackupPieces | LogEntries
+"""The messages that name the client whom they are for."""
 FromReplica = (
     PrePrepare
     | Prepare
     | Commit
-    | Reply
     | Checkpoint
     | ViewChange
     | NewView
@@ -320,9 +321,7 @@ FromReplica = (
     | NewKey
     | NewConfiguration
     | Stuck
-    | BackupPieces
-    | LogEntries
-    | ReadReply
+    | ToClient
 )
 FromClient = Request | Inspect | FetchBackup | FetchLog | Read | Await | ForProofs
 Message = FromReplica | FromClient

@@ -8,34 +8,15 @@ from typing import Final
 from quorate.auth.authenticator import WrongRequestMac, WrongSessionKey
 from quorate.core.ports import Authenticator, Opened
 from quorate.errors import AuthenticationFailed, MalformedMessage
-from quorate.messages.proofs import Attest, Complaint, FetchEvidence
+from quorate.messages.kinds import may_send
 from quorate.messages.protocol import (
-    BackupPieces,
-    Checkpoint,
-    FetchBackup,
-    FetchLog,
-    Inspect,
-    Inspection,
-    LogEntries,
     Message,
-    NewKey,
-    NewView,
-    PrePrepare,
-    Reply,
-    Request,
-    Stuck,
-    ViewChange,
 )
-from quorate.messages.reads import Await, Read, ReadReply
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import Refused
 from quorate.proofs.observations import is_from_sender
 from quorate.runtime.ports import Link, Peer
 
-FORWARDABLE: Final = (PrePrepare, ViewChange, Checkpoint, NewView, NewKey, Stuck)
-"""The messages that a replica may pass on for another one, whose authentication they carry. Retransmission by any
-peer needs that."""
-_OF_CLIENTS: Final = frozenset({Inspect, FetchBackup, FetchLog, Read, Await, Attest, FetchEvidence, Complaint})
 REFUSALS_MAX: Final = 256
 """Maximum number of (peer, reason) counters. Further pairs share one."""
 OTHERS: Final = "others"
@@ -103,16 +84,5 @@ def _of_another_sender(message: Message) -> Reason:
 
 
 def may_bring(peer: Peer, message: Message) -> bool:
-    """Whether an authentic *message* may come by the link of *peer*.
-
-    A client sends its own messages. A replica sends its own, those that may be passed on, and clients' requests.
-    Replies are not for replicas."""
-    kind = type(message)  # exact types: this runs for every frame, and isinstance of a struct is slow
-    if kind is Request:
-        return peer.replica_id is not None or message.client == peer.public_key  # type: ignore[union-attr]
-    if kind in _OF_CLIENTS:
-        return message.client == peer.public_key  # type: ignore[union-attr]
-    if kind is Reply or kind is ReadReply or kind is Inspection or kind is BackupPieces or kind is LogEntries:
-        return False
-    sender = message.replica  # type: ignore[union-attr]
-    return peer.replica_id is not None and (sender == peer.replica_id or kind in FORWARDABLE)
+    """Whether an authentic *message* may come by the link of *peer*."""
+    return may_send(peer.replica_id, peer.public_key, message)

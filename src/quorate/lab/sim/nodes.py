@@ -7,6 +7,7 @@ from random import Random
 from typing import Any, Final, NamedTuple, Protocol
 
 from quorate.compiled_replica import CompiledReplica
+from quorate.core.context import Core
 from quorate.core.effects import Broadcast, CloseLinks, Effect, Move, Persist, Restart, Send, SendReply, Trace
 from quorate.core.ports import Opened, Service
 from quorate.core.replay import Replay, ring_bytes
@@ -23,6 +24,7 @@ from quorate.lab.sim.signature_cache import CachingAuthenticator
 from quorate.lab.sim.space import SpaceWatch
 from quorate.lab.sim.stored import open_on
 from quorate.lab.sim.trace import NoteKind
+from quorate.messages.kinds import may_send
 from quorate.messages.protocol import Message
 from quorate.messages.records import BatchRecord, Record, RecoveryRecord, StableRecord
 from quorate.proofs.witness import WATCHED
@@ -363,6 +365,7 @@ class ReplicaNode:
             effects = self.behaviour.settle(now, wall)
             if honest is not None:
                 self._world.rules.see_turn(honest, effects)
+                _check_senders(honest.core, effects)
             self._look_inside()
         except Exception as error:  # noqa: BLE001 - the checker reports any failure of a correct replica
             self._stop(error)
@@ -527,3 +530,11 @@ class ReplicaNode:
                 self.service.tell(effect.details["sequence_number"])  # type: ignore[arg-type]
             self._judge.hear(self.address, effect.event, effect.details)
         self._world.tell_event(self.address, effect)
+
+
+def _check_senders(core: Core, effects: Sequence[Effect]) -> None:
+    """A real peer would refuse a message that its sender may not send, and count that against it."""
+    for effect in effects:
+        if type(effect) is Send or type(effect) is Broadcast:
+            is_allowed = may_send(core.replica_id, core.auth.public_key, effect.message)
+            require(is_allowed, "a replica passes on only what `MESSAGE_KINDS` calls forwardable")

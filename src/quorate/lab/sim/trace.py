@@ -10,22 +10,16 @@ from quorate.core.effects import Trace
 from quorate.errors import MalformedMessage
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.digests import NULL_DIGEST
-from quorate.messages.proofs import Attest, Complaint, FetchEvidence
+from quorate.messages.kinds import MESSAGE_KINDS
 from quorate.messages.protocol import (
     BackupPieces,
-    Batches,
     Checkpoint,
     Commit,
     Decided,
     FetchBackup,
     FetchBatches,
-    FetchLog,
     FetchState,
-    Inspect,
-    Inspection,
-    LogEntries,
     Message,
-    NewConfiguration,
     NewKey,
     NewView,
     Outcome,
@@ -35,43 +29,11 @@ from quorate.messages.protocol import (
     Request,
     StatePieces,
     Status,
-    Stuck,
     ViewChange,
 )
 from quorate.messages.reads import Answer, Await, Read, ReadReply
 
-PAPER_NAMES: Final[dict[type, str]] = {
-    Request: "REQUEST",
-    PrePrepare: "PRE-PREPARE",
-    Prepare: "PREPARE",
-    Commit: "COMMIT",
-    Reply: "REPLY",
-    Checkpoint: "CHECKPOINT",
-    ViewChange: "VIEW-CHANGE",
-    NewView: "NEW-VIEW",
-    Status: "STATUS",
-    Decided: "DECIDED",
-    FetchBatches: "FETCH-BATCHES",
-    Batches: "BATCHES",
-    FetchState: "FETCH",
-    StatePieces: "DATA",
-    NewKey: "NEW-KEY",
-    Stuck: "STUCK",
-    NewConfiguration: "NEW-CONFIGURATION",
-    Read: "READ",
-    ReadReply: "READ-REPLY",
-    Await: "AWAIT",
-    Inspect: "INSPECT",
-    Inspection: "INSPECTION",
-    FetchBackup: "FETCH-BACKUP",
-    BackupPieces: "BACKUP-PIECES",
-    FetchLog: "FETCH-LOG",
-    LogEntries: "LOG-ENTRIES",
-    Attest: "ATTEST",
-    FetchEvidence: "FETCH-EVIDENCE",
-    Complaint: "COMPLAINT",
-}
-"""Display name of each message type. DATA includes META-DATA: both are nodes of a checkpoint's tree."""
+PAPER_NAMES: Final = {cls: kind.name for cls, kind in MESSAGE_KINDS.items()}
 DUPLICATE: Final = -1
 """Pseudo-outcome in a trace for a duplicate request, which is not executed again."""
 OUTCOMES: Final = {
