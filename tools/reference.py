@@ -13,6 +13,7 @@ import msgspec
 
 from quorate.cli.main import GROUPS, cli
 from quorate.config import SETTING_CLASSES, SETTING_COMMENTS, Settings, new_settings
+from quorate.exit_codes import ExitCode
 
 FOLDER: Final = Path(__file__).resolve().parents[1] / "docs" / "reference"
 WIDTH: Final = 100
@@ -23,12 +24,6 @@ What `quorate COMMAND --help` prints, for every command. Many take `--json`, for
 
 | exit code | |
 |---|---|
-| 0 | all is well |
-| 1 | the cluster is unhealthy, or what was asked of it failed |
-| 2 | the command line, a file or a folder is wrong |
-| 3 | a replica stopped because of a defect, or because its storage failed; for `doctor`, act soon |
-| 4 | the replica has left the cluster |
-| 5 | a change is proposed, and awaits approvals |
 """
 
 _SETTINGS: Final = """# Settings
@@ -53,7 +48,7 @@ but `durability` and `transport` while the cluster runs. The class of a setting 
 def commands() -> str:
     """The page of all commands."""
     context = click.Context(cli)
-    page = [_COMMANDS]
+    page = [_COMMANDS + "".join(f"| {code} | {code.meaning} |\n" for code in ExitCode)]
     for title, names in GROUPS.items():
         page.append(f"## {title}\n")
         page += [_help(command, f"quorate {name}") for name in names if (command := cli.get_command(context, name))]

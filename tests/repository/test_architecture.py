@@ -23,6 +23,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "errors": set(),
     "address": {"errors"},
     "contract": {"messages"},
+    "exit_codes": set(),
     "features": set(),
     "host": set(),
     "messages": {"errors"},
@@ -196,7 +197,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
-COMMON = {"address", "contract", "features", "host", "lease_grace", "units", "waiters"}
+COMMON = {"address", "contract", "exit_codes", "features", "host", "lease_grace", "units", "waiters"}
 """Every part may import these."""
 
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import pytest
 
 from quorate.cli.main import cli
 from quorate.config import Settings
+from quorate.monitor.doctor import QUESTIONS
 
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
 ADVICE = "run `.venv/bin/python tools/reference.py`"
@@ -39,3 +41,9 @@ def test_every_command_stands_on_the_page_with_its_options(name: str, command: c
 def test_every_setting_stands_on_the_page() -> None:
     page = (REFERENCE / "settings.md").read_text()
     assert [field.name for field in msgspec.structs.fields(Settings) if f"| `{field.name}` |" not in page] == [], ADVICE
+
+
+def test_the_manual_explains_each_question_of_doctor() -> None:
+    page = (REFERENCE / "status.md").read_text()
+    rows = re.findall(r"^\| (`.*?`) \|", page.partition("## What doctor checks")[2].partition("\n## ")[0], re.M)
+    assert sorted(re.findall(r"`(\w+)`", " ".join(rows))) == sorted(QUESTIONS)

@@ -31,7 +31,8 @@ from quorate.client.changes import named_former_replicas, named_replicas
 from quorate.config import Member
 from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
-from quorate.folders.folder import LEFT, MEMBER_FILE, ClusterFolder, identify
+from quorate.exit_codes import ExitCode
+from quorate.folders.folder import MEMBER_FILE, ClusterFolder, identify
 from quorate.host.manual import MANUAL
 from quorate.host.own_command import own_name
 from quorate.local.addresses import LOOPBACK, free_ports
@@ -58,8 +59,6 @@ _WATCH_SECONDS: Final = 0.5
 _IDLE_WATCH_SECONDS: Final = 3.0
 _ANSWER_SECONDS: Final = 1.0
 _SWITCH_SECONDS: Final = 10.0
-OK: Final = 0
-FAILED: Final = 1
 
 
 class Emit(Protocol):
@@ -121,7 +120,7 @@ class Supervisor:
 
     def ask_to_stop(self) -> None:
         """Request a clean shutdown, as on Ctrl-C or SIGTERM."""
-        self._finish(OK)
+        self._finish(ExitCode.OK)
 
     def _finish(self, code: int) -> None:
         if not self._end.done():
@@ -138,7 +137,7 @@ class Supervisor:
                 work.result()  # the task ends only on failure
             return await self._end
         finally:
-            self._finish(FAILED)  # if nothing else has, so that no replica is restarted from now on
+            self._finish(ExitCode.FAILED)  # if nothing else has, so that no replica is restarted from now on
             work.cancel()
             stuck.cancel()
             await asyncio.wait([work, stuck, *self._restarts.values()])
@@ -461,7 +460,7 @@ class Supervisor:
     def _replica_ended(self, child: Child) -> None:
         self._replica_exited.set()
         plan = self._plan()
-        if child.process.returncode == LEFT:
+        if child.process.returncode == ExitCode.LEFT:
             self._emit("replica-left", f"{child.name} has left", pid=child.pid)
         elif child not in self._own_members().values():
             self._report_exit("replica-exited", child, "")
@@ -470,7 +469,7 @@ class Supervisor:
         else:
             self._report_exit("replica-exited", child, f"; {self._describe_running(plan)}")
             if plan.spare < 0 and not plan.runnable:
-                self._finish(FAILED)
+                self._finish(ExitCode.FAILED)
 
     def _describe_running(self, plan: StartPlan) -> str:
         running = f"{len(plan.runnable)} of {self._quorums.replica_count} run"
@@ -488,7 +487,7 @@ class Supervisor:
 
     def _give_up(self, event: str, child: Child) -> None:
         self._report_exit(event, child, " while the cluster started; see its output above")
-        self._finish(FAILED)
+        self._finish(ExitCode.FAILED)
 
     def _report_exit(self, event: str, child: Child, consequence: str) -> None:
         text = f"{child.name} exited ({child.how_it_ended()}){consequence}"

@@ -31,7 +31,6 @@ from quorate.backup.restore import Choices, Restorer, Wanted
 from quorate.backup.trust import is_believed
 from quorate.backup.verification import Anchor, anchor_of, configuration_at, open_backup, verify
 from quorate.cli.common.archives import (
-    GAP,
     Moment,
     parse_moment,
     position_of,
@@ -69,6 +68,7 @@ from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
 from quorate.cli.init import addresses_of
 from quorate.errors import BackupRefused, ConfigurationError
+from quorate.exit_codes import ExitCode
 from quorate.folders.folder import AUTHORITY_FOLDER
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.messages.protocol import REPLICAS_MAX
@@ -204,7 +204,7 @@ def _add_to_folder(directory: Path, folder: Path, schedule: Schedule, timeout: f
         Terminal().warn(f"the history has a gap before this full backup: {gap}")
     refuse_lacking(folder, archive.lacking_versions(span))
     if gap is not None:
-        raise SystemExit(GAP)
+        raise SystemExit(ExitCode.GAP)
 
 
 def _check_options(is_offline: bool, rotates: bool, is_single: bool, repairs: bool) -> None:

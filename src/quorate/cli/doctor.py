@@ -35,6 +35,7 @@ from quorate.cli.status import own_certificate
 from quorate.client.aio import AsyncClient
 from quorate.config import ClusterConfiguration
 from quorate.errors import BackupRefused, ConfigurationError, RequestFailed
+from quorate.exit_codes import ExitCode
 from quorate.folders.folder import load_client
 from quorate.messages.access import AccessRow
 from quorate.messages.report import CONNECTED
@@ -50,9 +51,7 @@ from quorate.monitor.suspects import Gathered, gather
 from quorate.runtime.health.monitors import LEFT_OUT, without_data
 from quorate.wording import printable
 
-ACT_NOW: Final = 1
-ACT_SOON: Final = 3
-_VERDICTS: Final = {0: "Nothing to do.", ACT_NOW: "Act now.", ACT_SOON: "Act soon."}
+_VERDICTS: Final = {0: "Nothing to do.", ExitCode.FAILED: "Act now.", ExitCode.ACT_SOON: "Act soon."}
 _POLL_SECONDS: Final = 0.01
 _BACKUP_DAYS: Final = 2
 """Age at which a backup is reported as stale: a daily backup has then failed at least once."""
@@ -87,7 +86,7 @@ _TIMEOUTS_TO_ORDER: Final = 4
 def doctor(
     directory: Path, backup: Path | None, bundle: Path | None, logs: tuple[Path, ...], as_json: bool, timeout: float
 ) -> None:
-    """Examine the cluster in DIRECTORY: answer sixteen questions with yes, no or unknown, and say what to do.
+    """Examine the cluster in DIRECTORY: answer each question with yes, no or unknown, and say what to do.
 
     DIRECTORY is the cluster's folder or a client's. With an administrator's key, doctor tests ordering with one empty
     operation. If a replica does not answer and its folder is in DIRECTORY, it reads that folder, and changes nothing
@@ -117,7 +116,7 @@ def doctor(
 def exit_code(checks: Sequence[Check]) -> int:
     """Return the exit code for the most urgent finding."""
     found = {finding.urgency for check in checks for finding in check.findings}
-    return ACT_NOW if "now" in found else ACT_SOON if "soon" in found else 0
+    return ExitCode.FAILED if "now" in found else ExitCode.ACT_SOON if "soon" in found else 0
 
 
 def _gather(directory: Path, backup: Path | None, timeout: float) -> Evidence:

@@ -17,6 +17,7 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import chosen_anchor, trust_options
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, InvalidProof
+from quorate.exit_codes import ExitCode
 from quorate.folders.folder import load_client
 from quorate.monitor import suspects
 from quorate.monitor.health import assess
@@ -27,7 +28,6 @@ from quorate.proofs.files import read_file, write_file
 from quorate.runtime.health.agreement import name_replicas
 from quorate.wording import printable
 
-FOUND: Final = 3
 _timeout_option: Final = click.option(
     "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
 )
@@ -116,7 +116,7 @@ def list_evidence(directory: Path, timeout: float, as_json: bool) -> None:
     if any(suspects.is_member(one, present) for one in proofs) or any(
         one.is_corroborated for one in found.observations
     ):
-        sys.exit(FOUND)
+        sys.exit(ExitCode.EVIDENCE_FOUND)
     sys.exit(0 if found.is_complete else 1)
 
 

@@ -24,7 +24,6 @@ from quorate.backup.history.playback import Playback
 from quorate.backup.history.positions import Order, Position, files_between, order_of, position_after, time_of
 from quorate.cli.common.archives import (
     COLLECT,
-    GAP,
     Moment,
     ends_before,
     parse_moment,
@@ -38,6 +37,7 @@ from quorate.cli.common.output import iso_time
 from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
 from quorate.errors import BackupRefused, ConfigurationError
+from quorate.exit_codes import ExitCode
 from quorate.wording import printable
 
 _TEXT_MAX: Final = 300
@@ -148,7 +148,7 @@ def history(
             archive.latest()  # its newest files may need other keys
     seen.explain(query)
     if has_gap:
-        sys.exit(GAP)
+        sys.exit(ExitCode.GAP)
 
 
 @contextmanager

@@ -19,10 +19,9 @@ from quorate.cli.common.options import Seconds
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
 from quorate.errors import RequestFailed
+from quorate.exit_codes import ExitCode
 from quorate.objects.calls import Returned, decode_answer
 from quorate.services.registry import describe, has_classes
-
-REFUSED = 1
 
 
 class _Operation(ForwardingCommand):
@@ -73,7 +72,7 @@ def invoke(directory: Path, operation: tuple[str, ...], timeout: float, receipt:
         raise RequestFailed("the operation failed: call a method with `quorate objects call`")
     click.echo(service.for_people(result) if sys.stdout.isatty() else service.for_programs(result))
     if service.is_error(result):
-        sys.exit(REFUSED)
+        sys.exit(ExitCode.FAILED)
     answered.exit_if_receipt_is_missing()
 
 

@@ -17,6 +17,7 @@ import quorate
 from quorate.cli.common.options import WANTS_JSON
 from quorate.cli.common.output import print_json
 from quorate.errors import AwaitsApproval, ConfigurationError, QuorateError
+from quorate.exit_codes import ExitCode
 from quorate.host import system
 from quorate.local.parent import end_with_parent
 from quorate.wording import printable
@@ -29,17 +30,13 @@ itself."""
 class Failure(click.ClickException):
     """The cluster is unhealthy, or the command has failed."""
 
-    exit_code = 1
+    exit_code = ExitCode.FAILED
 
 
 class BadInput(click.ClickException):
     """The command line, a file or a folder is wrong."""
 
-    exit_code = 2
-
-
-AWAITS_APPROVAL: Final = 5
-"""Exit code for a change that was proposed and still needs other administrators' approval."""
+    exit_code = ExitCode.BAD_INPUT
 
 
 class _Command(NamedTuple):
@@ -173,6 +170,11 @@ class LazyGroup(click.Group):
             with formatter.section(title):
                 formatter.write_dl([(name.ljust(width), command.help) for name, command in group.items()])
 
+    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the exit codes, below the commands."""
+        with formatter.section("Exit codes"):
+            formatter.write_dl([(str(code), code.meaning) for code in ExitCode])
+
     def invoke(self, ctx: click.Context) -> object:
         """Run the command. An error of Quorate becomes one line and an exit code."""
         try:
@@ -181,7 +183,7 @@ class LazyGroup(click.Group):
             click.echo(f"{waiting}; the others run `quorate proposal approve`", err=True)
             if ctx.meta.get(WANTS_JSON):
                 print_json({"proposal": waiting.proposal, "approvals": waiting.approvals, "needed": waiting.needed})
-            ctx.exit(AWAITS_APPROVAL)
+            ctx.exit(ExitCode.AWAITS_APPROVAL)
         except QuorateError as error:
             kind = BadInput if isinstance(error, ConfigurationError) else Failure
             raise kind(printable(str(error))) from error
@@ -206,11 +208,6 @@ def cli() -> None:
     \b
     Example:  quorate up
               redis-cli set greeting hello
-
-    Exit codes: 0 all is well; 1 the cluster is unhealthy, or what was asked of it failed; 2 the command line, a file or
-    a folder is wrong; 3 a replica stopped because of a defect; 4 it has left the cluster; 5 a change is proposed, and
-    awaits approvals; 6 an operation was executed, and has no receipt; 7 data were restored, but some results differ
-    from the acknowledged ones. `doctor` and `attack` have their own meanings for 3 and 4: see their help.
     """
 
 

@@ -25,6 +25,7 @@ from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
+from quorate.exit_codes import ExitCode
 from quorate.folders.folder import client_folder_of, load_client, load_cluster
 from quorate.host.manual import MANUAL
 from quorate.host.own_command import own_name
@@ -33,7 +34,6 @@ from quorate.monitor.divergence import Divergence, compare_answers, differing_ba
 from quorate.monitor.survey import ask_all
 from quorate.wording import printable
 
-DIVERGED: Final = 1
 _STOP: Final = "stop the cluster (Ctrl-C or SIGTERM, so that each replica saves its state)"
 _JOINT: Final = (
     "Members who keep their own keys stop their replicas, exchange copies of the folders, and run `quorate backup`, "
@@ -94,7 +94,7 @@ def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -
             say(_JOINT)
     if repaired is not None:
         exit_if_different(repaired.restored.different, as_json)
-    sys.exit(DIVERGED if found and repaired is None else 0)
+    sys.exit(ExitCode.FAILED if found and repaired is None else 0)
 
 
 async def _compare_running(directory: Path, timeout: float) -> list[Divergence] | None:

@@ -21,7 +21,8 @@ from quorate.cli.common.options import log_level_option
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.startup import Startup, transient_errors_as_failures
 from quorate.errors import ConfigurationError, UnknownStateFormat
-from quorate.folders.folder import LEFT, HasLeft, ReplicaFolder, load_replica
+from quorate.exit_codes import ExitCode
+from quorate.folders.folder import HasLeft, ReplicaFolder, load_replica
 from quorate.messages.report import Disk, Report
 from quorate.monitor.pulse import Pulse
 from quorate.monitor.service_manager import keep_informed, notify, notify_left
@@ -42,8 +43,6 @@ from quorate.runtime.lifetime import accept_stop_signals, begin_anew, use_common
 from quorate.runtime.method_output import capture_method_output
 from quorate.runtime.telemetry import LogFormat, configure_logging
 from quorate.wording import printable
-
-DEFECT = 3
 
 
 @click.command(cls=FolderCommand)
@@ -94,7 +93,7 @@ def replica(
         click.echo(printable(str(left)), err=True)
         if idle_after_leaving:
             uvloop.run(_idle(metrics))
-        sys.exit(LEFT)
+        sys.exit(ExitCode.LEFT)
 
 
 async def _idle(metrics: Address | None) -> None:
@@ -148,7 +147,7 @@ def _run(folder: Path, metrics: Address | None, relay_output: bool) -> None:
             _leave_compiled_parts(loaded.replica_id, crash, error)
         fields = {"replica": loaded.replica_id, "error": f"{type(error).__name__}: {error}"}
         logging.getLogger("quorate").critical("replica-stopped-by-defect", exc_info=error, extra={"fields": fields})
-        sys.exit(DEFECT)
+        sys.exit(ExitCode.DEFECT)
 
 
 def _describe(report: Report) -> str:

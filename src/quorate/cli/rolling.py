@@ -25,6 +25,7 @@ from quorate.client.aio import AsyncClient
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
+from quorate.exit_codes import ExitCode
 from quorate.folders.folder import load_client
 from quorate.folders.hosts import is_host
 from quorate.monitor.health import Health, assess
@@ -32,7 +33,6 @@ from quorate.monitor.rolling import doubt, doubt_after, next_of
 from quorate.monitor.survey import ask_all, survey
 from quorate.wording import printable
 
-STOPPED: Final = 1
 _FIRST_SECONDS: Final = 10.0
 """Maximum wait for the cluster to be healthy before the first restart."""
 _STEADY_SECONDS: Final = 1.5
@@ -104,7 +104,7 @@ def rolling(
         say(f"stopped: {printable(reason)}")
         if can_resume:
             say(f"`quorate doctor` says more. To continue, add before `--`: {' '.join(f'--replica {n}' for n in left)}")
-    sys.exit(0 if reason is None else STOPPED)
+    sys.exit(0 if reason is None else ExitCode.FAILED)
 
 
 async def _present_configuration(directory: Path, timeout: float) -> ClusterConfiguration:

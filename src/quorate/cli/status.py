@@ -24,6 +24,7 @@ from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.config import ClusterConfiguration
+from quorate.exit_codes import ExitCode
 from quorate.folders.folder import client_folder_of, load_client
 from quorate.host.own_command import own_name
 from quorate.lab.attack.members import is_laboratory
@@ -37,7 +38,6 @@ from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
 from quorate.wording import counted, printable
 
-UNHEALTHY: Final = 1
 _COLUMNS: Final = {
     "id": "id",
     "pid": "pid",
@@ -104,7 +104,7 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
         print_json(report.as_json() | {"laboratory": laboratory})
     else:
         _print(configuration, report, laboratory)
-    sys.exit(0 if report.healthy else UNHEALTHY)
+    sys.exit(0 if report.healthy else ExitCode.FAILED)
 
 
 def _stuck_calls(directory: Path, standing: ClusterStatus) -> list[str]:

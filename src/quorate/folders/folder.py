@@ -61,10 +61,6 @@ class HasLeft(ConfigurationError):
     """The replica has been removed from the cluster."""
 
 
-LEFT: Final = 4
-"""Exit code of a removed replica."""
-
-
 class ReplicaSettings(Struct, frozen=True, forbid_unknown_fields=True):
     """Per-replica settings, from `replica.toml`."""
 

@@ -20,8 +20,6 @@ from quorate.cli.common.terminal import Terminal
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.units import parse_timestamp
 
-GAP: Final = 8
-"""Exit code for a history from which batches are missing."""
 COLLECT: Final = "`quorate backup --incremental` adds the latest batches"
 Moment = Position | int
 """What the user has typed: a position, or a time in microseconds since 1970."""

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from typing import Final
 
 from quorate.backup.differences import Difference, other_results
 from quorate.cli.common.output import say
-
-OTHER_RESULTS: Final = 7
+from quorate.exit_codes import ExitCode
 
 
 def differences_as_json(differences: Sequence[Difference]) -> dict[str, object]:
@@ -21,8 +19,8 @@ def differences_as_json(differences: Sequence[Difference]) -> dict[str, object]:
 
 
 def exit_if_different(differences: Sequence[Difference], as_json: bool) -> None:
-    """Warn and exit with `OTHER_RESULTS` if replayed results differ from the acknowledged ones."""
+    """Warn and exit with `ExitCode.OTHER_RESULTS` if replayed results differ from the acknowledged ones."""
     if differences:
         if not as_json:
             say(f"WARNING: {other_results(differences)}")
-        sys.exit(OTHER_RESULTS)
+        sys.exit(ExitCode.OTHER_RESULTS)

@@ -13,11 +13,10 @@ import click
 from quorate.cli.common.directory import DEFAULT_HELP, keys_or_default
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, NoReceipt
+from quorate.exit_codes import ExitCode
 from quorate.proofs.trust import Anchor, anchor_of
 from quorate.wording import printable
 
-NO_RECEIPT: Final = 6
-"""Exit code for an operation that was executed, but whose receipt could not be obtained or saved."""
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 
 
@@ -65,9 +64,9 @@ class Answered(NamedTuple):
     is_receipt_missing: bool = False
 
     def exit_if_receipt_is_missing(self) -> None:
-        """Exit with `NO_RECEIPT` if the receipt is missing. Call this after printing the result."""
+        """Exit with `ExitCode.NO_RECEIPT` if the receipt is missing. Call this after printing the result."""
         if self.is_receipt_missing:
-            sys.exit(NO_RECEIPT)
+            sys.exit(ExitCode.NO_RECEIPT)
 
 
 async def invoke_with_receipt(client: AsyncClient, operation: bytes, timeout: float, file: Path | None) -> Answered:

@@ -25,6 +25,7 @@ from quorate.cli.common.output import print_json
 from quorate.cli.laboratory.verdicts import print_catalogue, print_matrix, print_matrix_as_markdown, print_one, summary
 from quorate.config import Settings
 from quorate.errors import ConfigurationError, QuorateError
+from quorate.exit_codes import ExitCode
 from quorate.folders.folder import create_cluster
 from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
@@ -42,8 +43,6 @@ from quorate.messages.report import CONNECTED, NORMAL
 from quorate.monitor.answers import Answer
 from quorate.monitor.survey import ask_all
 
-BAD: Final = 1
-INCOMPLETE: Final = 4
 REPLICAS: Final = 4
 SETTINGS: Final = Settings(checkpoint_interval=32, view_change_timeout_ms=500)
 """Settings of the clusters started for attacks. Frequent checkpoints and a short timeout keep each run to seconds."""
@@ -134,8 +133,8 @@ def attack(
 
 def _exit_code(verdicts: Sequence[Verdict]) -> int:
     if any(verdict.is_bad for verdict in verdicts):
-        return BAD
-    return INCOMPLETE if any(verdict.skipped for verdict in verdicts) else 0
+        return ExitCode.FAILED
+    return ExitCode.ATTACKS_SKIPPED if any(verdict.skipped for verdict in verdicts) else 0
 
 
 def _chosen(names: tuple[str, ...]) -> list[Attack]:
@@ -210,7 +209,7 @@ async def _run_in_namespaces(attack: Attack, terms: Terms) -> Verdict:
         process.terminate()
         await process.wait()
         raise
-    if process.returncode not in (0, BAD) or not output:
+    if process.returncode not in (0, ExitCode.FAILED) or not output:
         raise QuorateError(f"{attack.name} ended with exit code {process.returncode}; see its output above")
     return msgspec.convert(json.loads(output)[0], Verdict)
 

@@ -25,6 +25,7 @@ from quorate.client.aio import AsyncClient
 from quorate.config import new_settings
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.errors import ConfigurationError, QuorateError
+from quorate.exit_codes import ExitCode
 from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
@@ -47,7 +48,6 @@ from quorate.messages.protocol import REPLICAS_MAX
 from quorate.services.loading import service_named
 from quorate.services.registry import DEFAULT_SERVICE, describe
 
-BAD: Final = 1
 _SEEDS: Final = 1_000_000_000
 _START_SECONDS: Final = 120.0
 
@@ -226,7 +226,7 @@ def chaos(
             _enter_namespaces(terms, output, as_json)
     verdict = until_stopped(_run(terms, output))
     print_json(msgspec.to_builtins(verdict)) if as_json else _print(verdict)
-    sys.exit(BAD if verdict.problems else 0)
+    sys.exit(ExitCode.FAILED if verdict.problems else 0)
 
 
 def _enter_namespaces(terms: Terms, output: Path | None, as_json: bool) -> None:

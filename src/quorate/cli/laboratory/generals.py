@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from functools import wraps
 from inspect import signature
 from pathlib import Path
-from typing import Any, Final, NamedTuple, NoReturn
+from typing import Any, NamedTuple, NoReturn
 
 import click
 from rich.table import Table
@@ -15,6 +15,7 @@ from rich.text import Text
 
 from quorate.cli.common.output import print_json, print_trimmed, say, terminal_width
 from quorate.cli.laboratory.quiz import quiz
+from quorate.exit_codes import ExitCode
 from quorate.generals import (
     ATTACK,
     CHOICES,
@@ -62,9 +63,6 @@ from quorate.generals.words import (
     views_line,
 )
 from quorate.wording import counted
-
-DEFECT: Final = 1
-"""Exit code for a run that violates interactive consistency (IC1 or IC2) although a theorem guarantees it."""
 
 Decorator = Callable[[Any], Any]
 
@@ -411,7 +409,7 @@ def _write(path: Path, picture: str) -> None:
 
 
 def _exit(*, is_defect: bool) -> NoReturn:
-    sys.exit(DEFECT if is_defect else 0)
+    sys.exit(ExitCode.FAILED if is_defect else 0)
 
 
 if __name__ == "__main__":

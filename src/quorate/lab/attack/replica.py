@@ -16,7 +16,8 @@ import uvloop
 from quorate.core.replica import Replica
 from quorate.core.state import Mode
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import LEFT, HasLeft, ReplicaFolder, load_replica
+from quorate.exit_codes import ExitCode
+from quorate.folders.folder import HasLeft, ReplicaFolder, load_replica
 from quorate.lab.adversary.traitor import Conspiracy, Process, Tools
 from quorate.lab.attack.control import Behave, Command, Cut, Jump, LabStatus, Lie, Tell, Watch, obeying
 from quorate.lab.attack.lossy_links import LinkFilter
@@ -175,7 +176,7 @@ def lab_replica(folder: Path, log_level: str, relay_output: bool) -> None:
         if uvloop.run(run_replica(loaded, LabFittings(loaded))):
             begin_anew()
     except HasLeft:
-        sys.exit(LEFT)
+        sys.exit(ExitCode.LEFT)
     except ConfigurationError:
         raise
     except Exception as error:  # a defect of any part ends here, and the process with it

@@ -21,10 +21,10 @@ from quorate.admin.watching import Options
 from quorate.client.aio import AsyncClient
 from quorate.config import Member
 from quorate.errors import QuorateError
+from quorate.exit_codes import ExitCode
 from quorate.folders.folder import (
     CLUSTER_FILE,
     KEY_FILE,
-    LEFT,
     MEMBER_FILE,
     REPLICA_FILE,
     ClusterFolder,
@@ -173,7 +173,7 @@ class LocalMachines:
             joining = [load_member(self._folder(one) / MEMBER_FILE) for one in change.joining]
             await change_members(options, list(map(name_of, leavers)), joining)
         for replica, child in leavers.items():
-            if await child.process.wait() != LEFT or (self._folder(replica) / KEY_FILE).exists():
+            if await child.process.wait() != ExitCode.LEFT or (self._folder(replica) / KEY_FILE).exists():
                 self._ended.append(f"{child.name} has not left cleanly ({child.how_it_ended()}), pid {child.pid}")
 
     async def _upgrade(self, version: int) -> None:
