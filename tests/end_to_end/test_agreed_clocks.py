@@ -1,4 +1,4 @@
-"""`quorate upgrade` promises agreed clocks only in a state format that has them."""
+"""`quorate upgrade` and `quorate check` promise agreed clocks only in a state format that has them."""
 
 import re
 from pathlib import Path
@@ -22,7 +22,10 @@ def test_an_upgrade_that_reads_a_clock_waits_for_the_state_format(start_cluster,
     assert run_quorate("objects", "call", "data", "Stamp", "a", "read", "--timeout", "60").returncode == 0
     Path("stamps.py").write_text(source.replace("0.0", "time.time()"))
 
+    checked = run_quorate("check", "stamps", "--quick", "--dir", "data")
+    assert (checked.returncode, "the cluster has state format 4" in checked.stdout) == (1, True), checked.stderr
     refused = run_quorate("upgrade", "data", "stamps", "--timeout", "60")
     assert (refused.returncode, "Stamp.read reads the clock" in refused.stderr) == (1, True), refused.stderr
     assert run_quorate("upgrade", "data", "--timeout", "60").returncode == 0
+    assert run_quorate("check", "stamps", "--quick", "--dir", "data").returncode == 0
     assert "give agreed values" in run_quorate("upgrade", "data", "stamps", "--timeout", "60").stdout

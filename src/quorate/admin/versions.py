@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping
 from contextlib import suppress
 from difflib import unified_diff
 from pathlib import Path
@@ -17,7 +18,7 @@ from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, 
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all
 from quorate.objects.calls import Returned, decode_answer, encode_plain
-from quorate.objects.checks.determinism import needs_agreed_values
+from quorate.objects.checks.determinism import Finding, needs_agreed_values
 from quorate.objects.classes import SWITCH, VERSION, Kind
 from quorate.objects.code.archive import Archive, version_of
 from quorate.objects.code.sources import files_of, path_below_root, split, syntax_errors, whole_source
@@ -112,20 +113,27 @@ async def preview(client: AsyncClient, module: str, timeout: float) -> Plan:
     return plan
 
 
+async def state_format_of(client: AsyncClient, timeout: float) -> int:
+    """Ask the replicas for their state format. Raises RequestFailed."""
+    if (state_format := (await standing_of(client, timeout)).report.state_format) is None:
+        raise RequestFailed("too few replicas report their state format: `quorate status` says more")
+    return state_format
+
+
+def unfit_for_format(sources: Mapping[str, bytes], state_format: int) -> list[Finding]:
+    """Return what would be deterministic only in a newer state format."""
+    remedy = f"the cluster has state format {state_format}, so first run `quorate upgrade` without MODULE, or "
+    found = needs_agreed_values(sources) if state_format < features.AGREED_VALUES else []
+    return [one._replace(remedy=remedy + one.remedy) for one in found]
+
+
 async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeout: float) -> Plan | None:
     """Plan an upgrade against the cluster's class catalogue. Returns None if the state format is too old for that."""
     operation = encode_plain([("", "", READ_CATALOGUE.name, ())])
     answer = decode_answer(await client.ask_later(operation, only_reads=True, timeout=timeout))
-    if (state_format := (await standing_of(client, timeout / 2)).report.state_format) is None:
-        raise RequestFailed("nothing was changed: too few replicas report their format; `quorate status` says more")
-    files = files_of(path_of(client.configuration.service))
-    if state_format < features.AGREED_VALUES and (
-        found := needs_agreed_values({name: files[name] for name in files.keys() - syntax_errors(files)})
-    ):
-        raise RequestFailed(
-            f"nothing was changed: in state format {state_format}, {found[0].place} {found[0].reason}. "
-            f"First run `quorate upgrade` without MODULE, or {found[0].remedy}"
-        )
+    state_format, files = await state_format_of(client, timeout / 2), files_of(path_of(client.configuration.service))
+    if found := unfit_for_format({name: files[name] for name in files.keys() - syntax_errors(files)}, state_format):
+        raise RequestFailed(f"nothing was changed: {found[0]}")
     if not isinstance(answer, Returned):
         return None
     return plan_upgrade(read_catalogue(answer.values[0]), kinds, version, state_format)

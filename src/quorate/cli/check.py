@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 from itertools import compress
 from pathlib import Path
@@ -10,8 +11,11 @@ from typing import Final
 
 import click
 
-from quorate.admin.versions import path_of
+from quorate.admin.connecting import connect
+from quorate.admin.monitors import load_requester
+from quorate.admin.versions import path_of, state_format_of, unfit_for_format
 from quorate.cli.common.output import print_json, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError
 from quorate.objects.calls import decode_calls
 from quorate.objects.checks.determinism import Finding, examine_files, replicated_classes
@@ -31,14 +35,23 @@ from quorate.services.loading import load_service
 from quorate.services.registry import BUILT_IN
 
 _CALLS: Final = 200
+_TIMEOUT_SECONDS: Final = 30.0
 
 
 @click.command()
 @click.pass_context
 @click.argument("module")
 @click.option("--quick", is_flag=True, help="Run only the static checks.")
+@click.option(
+    "--dir",
+    "directory",
+    type=click.Path(path_type=Path),
+    metavar="DIRECTORY",
+    help="Judge by the state format of this running cluster, instead of the newest one.",
+)
+@passphrase_option
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def check(context: click.Context, module: str, quick: bool, as_json: bool) -> None:
+def check(context: click.Context, module: str, quick: bool, directory: Path | None, as_json: bool) -> None:
     """Find non-determinism in the classes of MODULE, which would make replicas diverge.
 
     First MODULE and your modules that it imports are scanned for entropy, files, the order of
@@ -48,13 +61,17 @@ def check(context: click.Context, module: str, quick: bool, as_json: bool) -> No
 
     \b
     Example:  quorate check bank
+              quorate check bank --dir bank-data
 
-    Exit codes: 0 nothing was found; 1 problems were found; 2 there is no such module, or it has no replicated class.
+    Exit codes: 0 nothing was found; 1 problems were found, or the cluster did not answer; 2 there is no such module, it
+    has no replicated class, or DIRECTORY is wrong.
     """
     path = path_of(module)
     name, (files, found) = path_below_root(path), _examine(path)
     if quick and not replicated_classes(files):
         raise ConfigurationError(f"{name} has no replicated class: write `@quorate.replicated` above one")
+    if directory is not None:
+        found += unfit_for_format(files, _state_format_of(directory))
     differences, untested = ([], []) if quick else _run(module)
     found += [] if quick else _not_served(module, path)
     if as_json:
@@ -78,6 +95,16 @@ def warnings_of(service: str) -> list[str]:
     if service in BUILT_IN or ":" in service:
         return []
     return [_line_of(finding) for finding in _examine(path_of(service))[1]]
+
+
+def _state_format_of(directory: Path) -> int:
+    load_requester(directory, ask_passphrase)
+
+    async def ask() -> int:
+        async with connect(directory, _TIMEOUT_SECONDS) as client:
+            return await state_format_of(client, _TIMEOUT_SECONDS)
+
+    return asyncio.run(ask())
 
 
 def _line_of(finding: Finding) -> str:
