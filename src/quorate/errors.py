@@ -203,7 +203,7 @@ class OperationFailed(RequestFailed):
 
 class CallAborted(OperationFailed):
     """The replicas dropped the operation: at all of them it exceeded `call_cpu_ms`, ran out of memory or crashed the
-    process. Or an operator skipped it. Or its method is suspended for this key, after repeated drops.
+    process. Or an operator skipped it. Or this key is suspended from its method, after repeated drops.
 
     Executed: No. Whatever it had changed was rolled back.
 

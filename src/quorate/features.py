@@ -100,6 +100,7 @@ PLAIN_JSON: Final = 6  # one spelling in schemas; queries in OpenAPI's style; al
 EXCLUDED_FIELDS: Final = 6  # in new versions of classes, JSON calls omit a model's fields with `exclude=True`
 SEPARATE_DRAWS: Final = 6  # in new versions of classes, each package has its own stream of `random`
 SUSPENDED_CALLS: Final = 6  # a key that repeats dropped calls loses their methods for a while
+SHARED_LIMIT: Final = 6  # the operations of one key in a batch share `call_cpu_ms`
 STUCK_ROUNDS: Final = 6  # after a vote to run it, an operation has twice the limit instead of none
 TIMER_POSITIONS: Final = 6  # a stuck timer is dropped alone
 EQUAL_CALLS: Final = 6  # an idempotency key covers equal arguments, and only a method that has begun uses it up

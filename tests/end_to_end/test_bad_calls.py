@@ -94,6 +94,10 @@ class Shop:
         except BaseException:
             return 0
 
+    def sell_slowly(self) -> int:
+        sum(at * at for at in range(10**6))
+        return self.sell()
+
     def plan(self) -> None:
         quorate.call_later(0, self.sell)
         quorate.call_later(0, self.loop)
@@ -129,12 +133,13 @@ def test_each_mistake_fails_alone_and_stays_dropped(start_cluster, call, tmp_pat
         assert type(results.pop(10)) is quorate.CallAborted, f"{mistake}\n{cluster.output}"
         assert sorted(results) == list(range(sold + 1, (sold := sold + 20) + 1))
 
-    assert "Shop.match is suspended for this key" in str(call(shop, "match")[0])
+    restarts = cluster.output.count("restarting")
+    assert type(call(shop, "match")[0]) is quorate.CallAborted
     status = run_quorate("status", str(shop)).stdout
-    assert "`Shop.match` is suspended for client" in status
+    assert ("is suspended from Shop.match until" in status, cluster.output.count("restarting")) == (True, restarts)
     assert "PROBLEM: the timers of `Shop.loop` are suspended" in status
-    assert run_quorate("objects", "resume", str(shop)).returncode == 0
-    assert "is suspended for client" not in run_quorate("status", str(shop)).stdout
+    assert run_quorate("client", "resume", str(shop)).returncode == 0
+    assert "is suspended from" not in run_quorate("status", str(shop)).stdout
 
     folders = [shop / f"replica-{at}" for at in range(4)]
     for folder in folders:
@@ -180,6 +185,22 @@ def test_acknowledged_results_survive_a_drop_even_if_they_came_from_a_module(sta
     assert call(shop, "number") + call(shop, "number") == [1, 2]
     assert list(map(type, call(shop, "loop"))) == [quorate.CallAborted]
     assert call(shop, "number") == [3]
+
+
+@pytest.mark.cluster_settings(call_cpu_ms=400)
+def test_many_slow_calls_share_the_limit_and_all_succeed(start_cluster, call):
+    cluster = start_cluster("--service", "stuck_shop", "--replicas", "1").wait_until_up()
+    assert sorted(call(cluster.directory, *["sell_slowly"] * 50)) == list(range(1, 51))
+    assert "is suspended from concurrent calls" in run_quorate("status", str(cluster.directory)).stdout
+    assert "restarting" not in cluster.output
+
+
+@pytest.mark.cluster_settings(call_cpu_ms=0)
+def test_without_a_limit_a_read_that_lacks_memory_raises_and_tears_nothing(start_cluster, call):
+    shop = start_cluster("--service", "stuck_shop", "--replicas", "1").wait_until_up().directory
+    assert call(shop, "sell") == [1]
+    assert list(map(type, call(shop, "read_much"))) == [MemoryError]
+    assert call(shop, "sell") == [2]
 
 
 @pytest.mark.skipif(not native.is_used, reason="only the native extension ends C code")

@@ -52,12 +52,7 @@ def test_stuck_4_only_the_operation_is_dropped_and_its_client_is_charged(rules, 
     replies = {(reply.outcome, reply.results) for _, reply in group.replies if reply.session}
     assert replies == {(Outcome.EXECUTED, (b"2", b"5")), (Outcome.ABORTED, (None,))}
     assert (group.totals(), group.attempts[1].stuck[0].position) == ([5] * 4, 2)
-    assert group.core(1).meter.stuck[:2] == (group.clients[0].client_id, group.session)
-
-
-def test_the_client_is_charged_before_any_replica_can_answer_it():
-    group, operation = without_replica_3()
-    assert group.core(0).meter.stuck == (group.clients[0].client_id, group.session, operation, 100_000)
+    assert list(group.core(1).tables.penalties.rows) == [group.clients[0].client_id]
 
 
 def test_stuck_1_catching_the_interrupt_does_not_help():
@@ -227,6 +222,7 @@ def test_ro_10_an_interrupted_query_has_only_the_reads_of_its_key_ordered_for_a_
         for nonce in range(1, 21):
             watch = group.authenticators[0].open(client.seal_read(Await(client.client_id, nonce, b"get", bytes(32))))
             group.replicas[0].receive(watch, group.now, group.wall)
+        group.now += 1  # the native core does not tell Python the time before it compares a watch
         group.settle(0)
     else:
         group.read(0, operations=(b"get",) * 20)

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorate.core.meter import AWAIT, READ, REQUEST, Meter, StuckCall
+from quorate.core.meter import AWAIT, READ, REQUEST, Meter
 from quorate.messages.codec import Envelope, encode, encode_envelope
 from quorate.messages.digests import request_digest
 from quorate.messages.proofs import Attest, FetchEvidence
@@ -44,17 +44,6 @@ class Replica:
         self.now += work
         self.meter.charges.append((key, kind, link, 10, work - 10 * throttle.OPERATION_OVERHEAD))
         self.throttle.settle(self.now)
-
-    def get_stuck(self, link, voting_seconds=1):
-        self.now += 60 * SECOND
-        call = StuckCall(A, link, (self.now, b"", 0), 60 * SECOND)
-        for _ in range(voting_seconds):
-            self.now, self.meter.stuck = self.now + SECOND, call
-            self.throttle.settle(self.now)
-
-    def connect(self, key):
-        self.throttle.accounts.open(key, link := Caller(key, 0), self.now)
-        return link
 
     def run(self, *callers):
         """By caller its share of the next two seconds."""
@@ -258,41 +247,3 @@ def test_watches_wait_only_while_somebody_contends():
     replica.serve(A, heavy, accounts.ACTIVE)
     assert A in replica.meter.throttled
     assert replica.meter.may_watch(A)
-
-
-@pytest.mark.parametrize(("drops", "is_alone", "seconds"), [(1, False, 0), (2, False, 120), (2, True, 2)])
-def test_a_connection_that_repeats_a_dropped_call_leaves_two_thirds_to_others(drops, is_alone, seconds):
-    replica, bad, other, frame = Replica(), Caller(A, 0), light(A), frame_of(A_REQUEST)
-    for _ in range(drops):
-        replica.get_stuck(bad, voting_seconds=30)
-    began = replica.now
-    while not replica.throttle.admit([(bad, frame)], replica.now):
-        assert A in replica.meter.throttled, "or the native core would take the request"
-        replica.now += SECOND // 2
-        if not is_alone:
-            assert replica.throttle.admit([(other, frame)], replica.now) == [(other, frame)]
-            replica.serve(A, other, 50, REQUEST)
-    assert (replica.now - began) / SECOND == pytest.approx(seconds, abs=1)
-
-
-@pytest.mark.parametrize("reconnects", [False, True])
-def test_new_connections_are_suspended_if_the_bad_calls_came_on_several(reconnects):
-    replica = Replica()
-    old, bad = replica.connect(A), replica.connect(A)
-    replica.get_stuck(bad)
-    if reconnects:
-        replica.throttle.discard(bad)
-        bad = replica.connect(A)
-    replica.get_stuck(bad)
-    replica.throttle.discard(bad)
-
-    frames = [(link, frame_of(A_REQUEST)) for link in (old, replica.connect(B), replica.connect(A))]
-    assert replica.throttle.admit(frames, replica.now) == (frames[:2] if reconnects else frames)
-
-
-def test_a_bad_call_is_forgotten_after_the_probation():
-    replica, bad = Replica(), Caller(A, 0)
-    replica.get_stuck(bad)
-    replica.now += accounts.PROBATION * 60 * SECOND
-    replica.get_stuck(bad)
-    assert replica.throttle.admit([(bad, frame_of(A_REQUEST))], replica.now)

@@ -133,6 +133,7 @@ def system_operations(group, random):
         op.AddClient(op.Grant(random.randbytes(32), "partner", owner="lima")),
         op.AddClient(op.Grant(victim, "oslo-app", random.random() < 0.5, owner="lima")),
         *(op.RevokeClient(KEYS[name]) for name in ("oslo-app", "riga")),
+        op.LiftPenalties(),
         *(op.RevokeOwner(owner) for owner in ("oslo", "lima")),
         *(op.AssignOwner((victim,), "lima"), op.AssignOwner((KEYS["lima-app"],), "oslo")),
         op.ChangeMembers(encode_members(next_step(configuration, configuration.settings, wish, replicas))),

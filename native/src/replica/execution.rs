@@ -340,8 +340,8 @@ impl Replica {
     /// The compiled commands of the service, if it has some, and the client may use all keys. Otherwise Python has to
     /// execute everything.
     pub fn commands(&self, py: Python<'_>, grant: &Grant) -> PyResult<Option<&HotCommands>> {
-        let has_prefixes = grant.prefixes.bind(py).is_truthy()?;
-        Ok(self.python.objects.commands.as_ref().filter(|_| !has_prefixes).map(Py::get))
+        let is_restricted = grant.is_suspended || grant.prefixes.bind(py).is_truthy()?;
+        Ok(self.python.objects.commands.as_ref().filter(|_| !is_restricted).map(Py::get))
     }
 
     /// `execution.execute_request`, for an ordinary one.
@@ -411,6 +411,9 @@ impl Replica {
                 Err(_) => results.add_none(),
             }
             self.state.position.set(py, NOWHERE);
+            if !get!(self.python.objects.guard.bind(py), interruption).is_none() {
+                self.python.known.raise_if_interrupted.bind(py).call1((&self.python.objects.core, number))?;
+            }
             self.check_headroom(py)?;
             place += 1;
         }

@@ -38,6 +38,7 @@ known! {
     fill_interval: "quorate.core.normal_case" fill_interval,
     give_up: "quorate.core.execution" give_up,
     go_back: "quorate.core.execution" go_back,
+    raise_if_interrupted: "quorate.core.execution" raise_if_interrupted,
     raise_if_skipped: "quorate.core.execution" raise_if_skipped,
     held_batch: "quorate.core.log" HeldBatch,
     hash_some: "quorate.core.checkpoints" hash_some,

@@ -75,6 +75,8 @@ type Turn<T> = Result<T, Stop>;
 pub struct Grant {
     /// Whether it may use the cluster, and change what it likes.
     is_ordinary: bool,
+    /// Whether it has suspensions (STUCK-9), which only Python applies and removes.
+    is_suspended: bool,
     prefixes: Py<PyAny>,
     is_administrator: Py<PyAny>,
 }
@@ -431,8 +433,14 @@ impl Replica {
                     && !self.python.settings.replica_keys.contains(client) =>
             {
                 let grant = get!(row, grant);
+                let penalties = get!(self.python.objects.tables.bind(py), penalties);
+                let is_suspended = match dict!(penalties, rows).get_item(PyBytes::new(py, client))? {
+                    Some(penalty) => get!(penalty, suspended).is_truthy()?,
+                    None => false,
+                };
                 Some(Arc::new(Grant {
-                    is_ordinary: !get!(grant, is_read_only).is_truthy()?,
+                    is_ordinary: !is_suspended && !get!(grant, is_read_only).is_truthy()?,
+                    is_suspended,
                     prefixes: get!(grant, prefixes).unbind(),
                     is_administrator: get!(grant, is_administrator).unbind(),
                 }))

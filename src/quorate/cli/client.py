@@ -381,6 +381,27 @@ def _revoke_owner(directory: Path, owner: str, as_json: bool, timeout: float) ->
 
 @client.command(cls=ClusterCommand)
 @directory_argument
+@json_option
+@timeout_option
+@passphrase_option
+def resume(directory: Path, as_json: bool, timeout: float) -> None:
+    """End the suspensions of the clients whose calls were dropped. `quorate status` lists them.
+
+    \b
+    Example:  quorate client resume shop
+
+    Exit codes: 0 no client is suspended any more; 1 it was refused, as before state format 6, or the request timed
+    out; 2 DIRECTORY is wrong; 5 the change awaits approvals.
+    """
+    number = administer(directory, timeout, Administration.lift_penalties)
+    if as_json:
+        print_json({"sequence_number": number})
+    else:
+        say(f"no client is suspended at sequence number {number}")
+
+
+@client.command(cls=ClusterCommand)
+@directory_argument
 @click.argument("clients", nargs=-1, required=True)
 @click.option("--owner", required=True, metavar="NAME", help="The organisation.")
 @json_option

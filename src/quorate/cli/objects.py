@@ -24,7 +24,6 @@ from quorate.objects.calls import JSON_SUFFIX, RaisedWithFrames, Returned, decod
 from quorate.objects.classes import NAMES
 from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SCHEMAS, SHOW
 from quorate.objects.json_calls import describe_error, encode_call
-from quorate.objects.penalties import RESUME
 from quorate.objects.tracebacks import format_frames
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
@@ -176,32 +175,6 @@ def call(
     else:
         say(as_text(result))
     answered.exit_if_receipt_is_missing()
-
-
-@objects.command(cls=ClusterCommand)
-@directory_argument
-@_timeout_option
-@json_option
-@passphrase_option
-def resume(directory: Path, timeout: float, as_json: bool) -> None:
-    """Resume the methods that are suspended for keys whose calls were dropped. This needs an administrator's key.
-
-    `quorate status` lists them. With multi_party, the keys of your own organisation stay suspended.
-
-    \b
-    Example:  quorate objects resume shop
-
-    Exit codes: 0 done; 1 the state format is below 6, or the request was refused or timed out; 2 DIRECTORY is wrong.
-    """
-    answered = _invoke(directory, timeout, _call("", "", RESUME.name, {}))
-    answer = decode_answer(answered.result)
-    if isinstance(answer, RaisedWithFrames) and describe_error(answer)["type"] == LookupError.__name__:
-        raise RequestFailed("nothing is suspended before state format 6")
-    count = _result_of(answered, as_json)
-    if as_json:
-        print_json({"resumed": count})
-    else:
-        say(f"suspensions lifted: {count}")
 
 
 def _parse(word: str) -> tuple[str | None, str, Any]:

@@ -42,6 +42,7 @@ from quorate.messages.access import (
     CancelChange,
     ChangeMembers,
     Grant,
+    LiftPenalties,
     PermitAction,
     PermitVersion,
     RaiseStateFormat,
@@ -105,6 +106,8 @@ class _Describer:
                 return [f"put version {version} of the classes into force"]
             case CancelChange(since):
                 return [f"cancel the change that was accepted at sequence number {since:,}"]
+            case LiftPenalties():
+                return ["end the suspensions of all clients"]
             case ResetTime():
                 return ["set the cluster's time back to the replicas' clocks"]
             case _:

@@ -19,7 +19,7 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, REPLICA_FILE, identify, load_configuration, replica_folders
 from quorate.host.own_command import own_name
-from quorate.messages.skips import FIRST_TIMER, NOWHERE, TICK, Skip, covers, label
+from quorate.messages.skips import FIRST_TIMER, NOWHERE, TICK, Skip, covers, label, share_of
 from quorate.runtime.disk.attempts import Notes, read_notes
 from quorate.runtime.disk.skipped import Batch, add_skipped, read_skipped
 from quorate.runtime.lifetime import LOCK_FILE, is_running
@@ -59,11 +59,13 @@ class Place(NamedTuple):
 
 def parse_target(text: str) -> tuple[int, int]:
     """Parse the name of a batch or an operation into a sequence number and a position."""
-    match = re.fullmatch(r"([0-9]{1,19})(?:\.(?:([0-9]{1,9}|tick)|timer([0-9]{1,2})))?", text)
+    match = re.fullmatch(r"([0-9]{1,19})(?:\.(?:([0-9]{1,9}|tick)|timer([0-9]{1,2})|client([0-9a-f]{12})))?", text)
     if match is None or not 1 <= int(match[1]) <= _NUMBER_MAX:
         raise ValueError(f"{text!r} is neither a batch, such as 1207, nor an operation, such as 1207.3 or 1207.tick")
     if match[3] is not None:
         return int(match[1]), FIRST_TIMER + int(match[3])
+    if match[4] is not None:
+        return int(match[1]), share_of(bytes.fromhex(match[4]))
     return int(match[1]), TICK if match[2] == "tick" else int(match[2] or NOWHERE)
 
 

@@ -19,6 +19,7 @@ from quorate.messages.access import (
     CancelChange,
     ChangeMembers,
     Grant,
+    LiftPenalties,
     ListAudit,
     ListClients,
     Listed,
@@ -71,6 +72,10 @@ class Administration:
     async def revoke_owner(self, owner: str) -> int:
         """Revoke all keys of an organisation, and return the sequence number of that. Raises PermissionDenied."""
         return _accepted(await self._execute(RevokeOwner(owner)))
+
+    async def lift_penalties(self) -> int:
+        """End the suspensions of all clients, and return the sequence number of that. Raises PermissionDenied."""
+        return _accepted(await self._execute(LiftPenalties()))
 
     async def mark(self) -> int:
         """Order a no-op and return its sequence number, which is above that of every acknowledged operation."""

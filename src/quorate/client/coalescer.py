@@ -52,7 +52,8 @@ _ONLY_READS: Final = "this client may only read, and the operation may change so
 _DISK_FULL: Final = "not executed, as the replicas' disks are nearly full: delete data, or enlarge the disks"
 _ABORTED: Final = (
     "the replicas dropped this call, and it changed nothing: it exceeded call_cpu_ms, ran out of memory, crashed them, "
-    "or was skipped by an operator. Their logs name the cause"
+    "or was skipped by an operator; their logs name the cause. After repeated drops they refuse the method for a "
+    "while, as `quorate status` then shows"
 )
 _STALLED_MICROSECONDS: Final = 100_000
 """Time without a request starting or finishing after which writes count as stalled."""

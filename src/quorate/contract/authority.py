@@ -23,6 +23,8 @@ class Authority:
     use_permit: Callable[[bytes, str, int], bool] = field(default=lambda client, action, time: False)
     save_permits: Callable[[], Callable[[], None]] = field(default=lambda: lambda: None)
     """Return a function that restores the current permits, for a rollback within one operation."""
+    lift_penalties: Callable[[], None] = field(default=lambda: None)
+    """End all suspensions (STUCK-9), as the code that has caused them was replaced."""
 
     def owner_of(self, client: bytes) -> str:
         """Return the organisation of a key, or an empty string."""

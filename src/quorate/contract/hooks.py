@@ -7,7 +7,7 @@ replica, a restore and the simulator cannot disagree on which parts a service ha
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields
 from typing import Any, Final, Protocol
 
@@ -29,6 +29,9 @@ class Positions(Protocol):
     def begin_timer(self, index: int) -> bool:
         """Give the tick's timer with this index a position of its own. Return False if that is dropped (GUARD-4)."""
 
+    def ask_for_restart(self, cause: str) -> None:
+        """Let the running query be the last call of the service in this process (GUARD-8)."""
+
 
 class NoPositions:
     """The `Positions` of a service without a core, which executes each operation in a batch of its own."""
@@ -39,6 +42,9 @@ class NoPositions:
         """Return True: nothing is dropped."""
         self.position = index
         return True
+
+    def ask_for_restart(self, cause: str) -> None:
+        """Do nothing: the process is not a replica's."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,9 +63,9 @@ class Hooks:
     skip_tick: Callable[[Context], None] | None
     """Replaces `tick` in a skipped batch. It sets aside the work that is due, as that may have caused the crash
     (GUARD-4)."""
-    skip_operation: Callable[[bytes, Context], None] | None
-    """Replaces `execute` for a dropped operation, from state format 6 on. A service that has it keeps the penalties of
-    clients itself."""
+    methods_of: Callable[[bytes], Sequence[str]] | None
+    """Name the methods that an operation calls, from its bytes alone. A key that repeats dropped operations is
+    suspended from them (STUCK-9). If there are none, it is suspended from all reads or all writes."""
     time_set_back: Callable[[int], None] | None
     """Move stored deadlines after the agreed time was set back by this many microseconds (TIME-4)."""
     state_was_repaired: Callable[[], None] | None

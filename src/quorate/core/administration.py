@@ -15,6 +15,7 @@ from quorate.core.access import AccessTable
 from quorate.core.agreed_time import SECOND, AgreedTime
 from quorate.core.approvals import Approvals, Policy
 from quorate.core.members import Members
+from quorate.core.penalties import Penalties
 from quorate.errors import MalformedMessage
 from quorate.messages.access import (
     NO_OPERATION,
@@ -28,6 +29,7 @@ from quorate.messages.access import (
     CancelChange,
     ChangeMembers,
     Grant,
+    LiftPenalties,
     ListAudit,
     ListProposals,
     PermitAction,
@@ -46,7 +48,11 @@ from quorate.messages.access import (
 from quorate.messages.approvals import DIGITS, subject_of_membership
 
 _KEYS_LOGGED: Final = 8
-_FIRST_FORMATS: Final[dict[type, int]] = {ResetTime: features.TIME_RESET, RevokeOwner: features.REVOKE_OWNER}
+_FIRST_FORMATS: Final[dict[type, int]] = {
+    ResetTime: features.TIME_RESET,
+    RevokeOwner: features.REVOKE_OWNER,
+    LiftPenalties: features.SUSPENDED_CALLS,
+}
 
 
 class Tables(Protocol):
@@ -69,6 +75,10 @@ class Tables(Protocol):
         """The membership table."""
 
     @property
+    def penalties(self) -> Penalties:
+        """The penalties."""
+
+    @property
     def time(self) -> int:
         """The agreed time."""
 
@@ -82,6 +92,7 @@ class _Governed(NamedTuple):
     policy: Policy
     state_format: int
     agreed_time: AgreedTime
+    penalties: bytes
 
 
 def administer(tables: Tables, client: bytes, operation: bytes, sequence_number: int) -> AccessResult:
@@ -138,6 +149,7 @@ def change_if_approved(tables: Tables, client: bytes, operation: AccessOperation
     tables.approvals.record(number, tables.time, approvers, action, _subject_of(tables, operation))
     _become(tables, after)
     tables.approvals.time_set_back(before.agreed_time.now - tables.time)
+    tables.penalties.time_set_back(before.agreed_time.now - tables.time)
     return result
 
 
@@ -167,6 +179,7 @@ def _governed(tables: Tables) -> _Governed:
         tables.approvals.policy,
         tables.state_format,
         tables.agreed_time,
+        tables.penalties.encode(),
     )
 
 
@@ -174,6 +187,7 @@ def _become(tables: Tables, governed: _Governed) -> None:
     if governed.access != tables.access.encode():
         tables.access.restore(governed.access)
     tables.members.restore(governed.members)
+    tables.penalties.restore(governed.penalties)
     tables.approvals.policy, tables.state_format = governed.policy, governed.state_format
     tables.agreed_time = governed.agreed_time
 
@@ -207,6 +221,8 @@ def _apply(
             tables.approvals.policy = replace(policy, version=version)
         case ResetTime():
             tables.agreed_time = tables.agreed_time.reset()
+        case LiftPenalties():
+            tables.penalties.lift()
         case _:
             return tables.access.execute(encode_access(operation), sequence_number)
     return Accepted(sequence_number)
@@ -263,6 +279,7 @@ ACTIONS: Final[dict[type, str]] = {
     AssignOwner: "assign-owner",
     PermitAction: "permit-action",
     RevokeOwner: "revoke-owner",
+    LiftPenalties: "lift-penalties",
 }
 
 
@@ -298,6 +315,8 @@ def _subject_of(tables: Tables, operation: AccessOperation) -> str:
             return str(value)
         case ResetTime():
             return f"back by {(tables.time - tables.agreed_time.reset().now) // SECOND} seconds"
+        case LiftPenalties():
+            return "of all clients"
         case _:
             assert isinstance(operation, PermitVersion)
             return operation.version

@@ -12,13 +12,13 @@ a request that was executed tentatively may have to be executed again.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from quorate import features
 from quorate.contract.budget import UNITS_PER_WORK_MS, Budget
 from quorate.contract.nesting import equal_nesting
-from quorate.core import checkpoints, epochs, guard, reconfiguration, stuck
+from quorate.core import checkpoints, epochs, guard, penalties, reconfiguration, stuck
 from quorate.core.context import Core
 from quorate.core.disk_table import DiskReport
 from quorate.core.effects import CloseLinks
@@ -35,7 +35,7 @@ from quorate.core.tables import ReplicatedTables, Results, Verdict
 from quorate.errors import InvariantViolation, require
 from quorate.messages.access import Grant
 from quorate.messages.protocol import Outcome, Request
-from quorate.messages.skips import NOWHERE, Skip, StuckRecord
+from quorate.messages.skips import NOWHERE, Skip, StuckRecord, share_of
 
 NEVER: Final = 2**63 - 1
 
@@ -180,10 +180,15 @@ def raise_if_skipped(core: Core, sequence_number: int, digest: bytes, before: Sk
 
     It must be undone before any reply, because a replay would skip it, as do replicas killed during it.
     """
-    if (interruption := core.guard.interruption) is not None and interruption.sequence_number == sequence_number:
-        raise guard.OwnTrouble(interruption.cause)
+    raise_if_interrupted(core, sequence_number)
     if core.guard.attempts.is_skipped(sequence_number, digest) != before:
         raise guard.OwnTrouble("an operator had it skipped while it ran, so it is undone")
+
+
+def raise_if_interrupted(core: Core, sequence_number: int) -> None:
+    """Raise OwnTrouble if the runtime wants this batch to end."""
+    if (interruption := core.guard.interruption) is not None and interruption.sequence_number == sequence_number:
+        raise guard.OwnTrouble(interruption.cause)
 
 
 def stop_at(core: Core, sequence_number: int, batch: OpenBatch, reason: str) -> None:
@@ -201,13 +206,15 @@ def give_up(core: Core, sequence_number: int, batch: OpenBatch, error: Exception
     position, cause, is_stuck = running[0], "it ran out of memory", isinstance(error.__cause__, MemoryError)
     if interruption is not None and interruption.sequence_number == sequence_number:
         _, position, cause, is_stuck = interruption
-    if interruption is not None or guard.needs_restart(error):
+    if (interruption is not None and interruption.needs_restart) or guard.needs_restart(error):
         core.guard.restart_cause = cause
     running[0] = position
     core.guard.attempts.end(False)
     running[0], core.guard.interruption = NOWHERE, None
     if is_stuck and stuck.report(core, StuckRecord(sequence_number, batch.digest, position, cause)):
         core.guard.batch = None  # the record blocks it from now on
+        if not core.guard.must_restart():
+            guard.may_execute(core, sequence_number, batch.digest)  # notes that, so that the vote begins in this turn
     else:
         guard.postpone_batch(core, sequence_number, batch.digest, error, position)
     go_back(core)
@@ -242,7 +249,16 @@ def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[Exe
         tables = core.tables
         context = Context(b"", tables.time, tables.seed, sequence_number, (), tables.state_format)
         guard.tick(core, context._replace(is_disk_full=tables.disks.alarm))
+    if core.guard.dropped:
+        suspend_concurrent_calls(core, batch)
     return [execute_request(core, one, sequence_number, at, batch.digests[at]) for at, one in positioned(core, batch)]
+
+
+def suspend_concurrent_calls(core: Core, batch: OpenBatch) -> None:
+    """STUCK-8: penalise the keys whose share of this batch is dropped."""
+    for client in dict.fromkeys(request.client for request in batch.requests):
+        if share_of(client) in core.guard.dropped:
+            core.tables.penalties.note_drop(client, [penalties.CONCURRENT_CALLS], core.tables.time, spares_first=False)
 
 
 def positioned(core: Core, batch: OpenBatch) -> Iterator[tuple[int, Request]]:
@@ -365,7 +381,8 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
     SPACE-3: the same holds during the disk alarm for operations that may grow the state. The reply ends before a
     failed operation could be mistaken for a refused one.
 
-    GUARD-4: the request ends at a dropped operation, or before it if the outcome already explains a refusal.
+    GUARD-4: the request ends at a dropped or suspended operation, or before it if the outcome already explains a
+    refusal.
     """
     tables = core.tables
     if core.guard.is_skipping:  # GUARD-4: the service is not asked at all
@@ -377,12 +394,12 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
     results: list[bytes | None] = []
     limit, size = core.settings.reply_bytes_max, 0
     budget = fill_budget(core)
-    running, dropped = core.guard.attempts.position, core.guard.dropped
-    for position, operation in enumerate(request.operations, core.guard.first_position):
+    suspended = tables.penalties.expire(request.client, tables.time)
+    operations = request.operations[:1] if penalties.CONCURRENT_CALLS in suspended else request.operations
+    for position, operation in enumerate(operations, core.guard.first_position):
         if size > limit or (budget is not None and budget[0] < 0):
             break
-        if position in dropped:
-            guard.skip_operation(core, operation, context)
+        if (core.guard.dropped or suspended) and is_aborted(core, request.client, operation, position, suspended):
             return (Outcome.ABORTED, (*results, None)) if outcome == Outcome.EXECUTED else (outcome, tuple(results))
         if grant.is_read_only and not only_reads(core, operation):
             outcome = Outcome.READ_ONLY
@@ -398,12 +415,32 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
             results.append(None)
             continue
         room = limit if tables.state_format >= features.LIMIT_PER_RESULT else limit - size
-        running[0] = position
-        result = limit_result(execute_operation(core, operation, context), room)
-        running[0] = NOWHERE
+        result = limit_result(execute_operation(core, operation, context, position), room)
         size += 0 if result is None else len(result)
         results.append(result)
     return outcome, tuple(results)
+
+
+def is_aborted(core: Core, client: bytes, operation: bytes, position: int, suspended: Collection[str]) -> bool:
+    """Whether an operation is suspended for its key, or dropped. A drop counts against the key (STUCK-9)."""
+    if is_suspended(core, operation, suspended):
+        return True
+    if position in core.guard.dropped and core.tables.state_format >= features.SUSPENDED_CALLS:
+        core.tables.penalties.note_drop(client, methods_of(core, operation), core.tables.time)
+    return position in core.guard.dropped
+
+
+def is_suspended(core: Core, operation: bytes, suspended: Collection[str]) -> bool:
+    """STUCK-9: whether a key's suspensions forbid an operation."""
+    return bool(suspended) and penalties.includes(suspended, methods_of(core, operation))
+
+
+def methods_of(core: Core, operation: bytes) -> Sequence[str]:
+    """The names under which an operation is suspended."""
+    names = guard.call_hook(core, "methods_of", core.hooks.methods_of, operation)
+    if names and isinstance(names, list | tuple):
+        return [ascii(name)[1:-1] for name in names]
+    return ["reads" if only_reads(core, operation) else "writes"]
 
 
 def limit_result(result: bytes | None, room: int) -> bytes | None:
@@ -440,14 +477,19 @@ def runs_on_full_disk(core: Core, operation: bytes) -> bool:
     return bool(is_allowed) or only_reads(core, operation)
 
 
-def execute_operation(core: Core, operation: bytes, context: Context) -> bytes | None:
+def execute_operation(core: Core, operation: bytes, context: Context, position: int) -> bytes | None:
     """The result of one operation; None if the service raised (GUARD-1) or returned something that is not bytes."""
+    running = core.guard.attempts.position
+    running[0] = position
     try:
-        result: object = core.service.execute(operation, context)
+        result = result_of(core, core.service.execute(operation, context), context)
     except Exception as error:  # noqa: BLE001 - a defect of the service is an answer, not the end of the group
         note_failure(core, error, context)
-        return None
-    return result_of(core, result, context)
+        result = None
+    running[0] = NOWHERE
+    if core.guard.interruption is not None:
+        raise_if_interrupted(core, context.sequence_number)
+    return result
 
 
 def note_failure(core: Core, error: Exception, context: Context) -> None:

@@ -30,15 +30,13 @@ from __future__ import annotations
 import errno
 from array import array
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 
-from quorate import features
 from quorate.contract.error_origin import raising_module
 from quorate.core.effects import Failure as Failure
 from quorate.core.ports import Context
 from quorate.errors import InvariantViolation, NotReady
-from quorate.messages.skips import FIRST_TIMER, NOWHERE, TICK, Skip, Stance, StuckRecord, covers, label
+from quorate.messages.skips import FIRST_TIMER, NOWHERE, TICK, Skip, Stance, StuckRecord, covers, is_share, label
 from quorate.messages.tree import Path
 
 if TYPE_CHECKING:
@@ -164,6 +162,11 @@ class Interruption(NamedTuple):
     is_stuck: bool
     """Whether it exceeded the limit. Otherwise the cause is a skip or a shutdown."""
 
+    @property
+    def needs_restart(self) -> bool:
+        """Whether the service may have stopped at any instruction (GUARD-8). A share ends between two operations."""
+        return not is_share(self.position)
+
 
 class Poll:
     """The running vote on the operation that blocks this replica, which votes RUN at *deadline* (STUCK-3)."""
@@ -216,6 +219,10 @@ class Guard:
     def must_restart(self) -> bool:
         """Whether the service must run no more in this process (GUARD-8)."""
         return self.restart_cause is not None
+
+    def ask_for_restart(self, cause: str) -> None:
+        """Let the running query be the last call of the service in this process (GUARD-8)."""
+        self.restart_cause = cause
 
     @property
     def position(self) -> int:
@@ -326,17 +333,6 @@ def call_hook(core: Core, name: str, hook: Callable[[_Argument], object] | None,
         raise_own_trouble(error)
         core.refuse("SERVICE", f"raised {type(error).__name__}", name)
         return None
-
-
-def keeps_penalties(core: Core) -> bool:
-    """Whether the service punishes a client's dropped operations, in the replicated state."""
-    return core.hooks.skip_operation is not None and core.tables.state_format >= features.SUSPENDED_CALLS
-
-
-def skip_operation(core: Core, operation: bytes, context: Context) -> None:
-    """GUARD-4: tell the service of a dropped operation, if it wants to know."""
-    if keeps_penalties(core) and (hook := core.hooks.skip_operation) is not None:
-        call_hook(core, "skip_operation", partial(hook, operation), context)
 
 
 def may_execute(core: Core, sequence_number: int, digest: bytes) -> bool:

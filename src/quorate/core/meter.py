@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Container
-from typing import Final, NamedTuple
+from typing import Final
 
 Charge = tuple[bytes, int, int, int, int]
 """A usage record: client, message kind, session or nonce, operation count, and microseconds."""
@@ -15,25 +15,12 @@ WATCH_CREDIT: Final = 10_000
 """Maximum unused time, in microseconds, that the watches of throttled clients can save up for a burst."""
 
 
-class StuckCall(NamedTuple):
-    """A call on which the replicas are voting (STUCK-3)."""
-
-    client: bytes
-    session: int
-    operation: tuple[int, bytes, int]
-    """Its sequence number, batch digest and position."""
-    limit: int
-    """`call_cpu_ms`, in microseconds."""
-
-
 class Meter:
     """Accounts service time to clients. Inactive until a runtime sets `clock`; that runtime must drain `charges`."""
 
     def __init__(self) -> None:
         self.clock: Callable[[], int] | None = None
         self.charges: list[Charge] = []
-        self.stuck: StuckCall | None = None
-        """The call that is being voted on. The core sets it in each turn, and the runtime clears it."""
         self.throttled: Container[bytes] = ()
         """The clients that use more than their share of service time, in total or on one connection."""
         self.is_contended = True

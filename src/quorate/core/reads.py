@@ -22,7 +22,7 @@ from typing import Final
 
 from quorate.core import admission
 from quorate.core.context import MILLISECOND, Core
-from quorate.core.execution import only_reads
+from quorate.core.execution import is_suspended, only_reads
 from quorate.core.guard import OwnTrouble, needs_restart
 from quorate.core.meter import READ
 from quorate.core.ports import Context, Opened
@@ -135,8 +135,8 @@ def answer(core: Core, read: Read) -> int:
 def look(core: Core, operation: bytes, context: Context) -> Answer | None:
     """Query the service, and return the result with the sequence number since which it has held (RO-3).
 
-    Return None if the operation must be ordered instead. That includes a query that raises, so that the client gets the
-    usual error result.
+    Return None if the operation must be ordered instead. That includes a query that raises or is suspended, so that the
+    client gets the usual error result.
     """
     if core.guard.must_restart() or core.now < core.reads.declined_until.get(context.client, 0):
         return None
@@ -144,6 +144,9 @@ def look(core: Core, operation: bytes, context: Context) -> Answer | None:
     try:
         if not only_reads(core, operation):
             core.refuse("READ", WRITES, context.client.hex()[:8])
+            return None
+        penalties = core.tables.penalties
+        if penalties.rows and is_suspended(core, operation, penalties.suspensions(context.client, core.tables.time)):
             return None
         running[0] = QUERY
         result: object = core.service.query(operation, context)
@@ -164,7 +167,7 @@ def note_failure(core: Core, error: Exception, client: bytes) -> None:
         why = str(error) or type(error).__name__
         core.guard.restart_cause = f"a read of client {client.hex()[:8]} did not finish: {why}"
         core.reads.declined_until.pop(client, None)
-        core.reads.declined_until[client] = core.now
+        core.reads.declined_until[client] = 0  # the next process knows the cost
     if isinstance(error, OwnTrouble):
         core.refuse("SERVICE", "could not finish a read, so it is ordered; the log has the cause", "query")
     else:
@@ -173,7 +176,8 @@ def note_failure(core: Core, error: Exception, client: bytes) -> None:
 
 def declined_for(core: Core) -> dict[bytes, int]:
     """RO-10: the time that is left for each key, for the next process. It is 0 for the key that has just failed."""
-    left = [(client, until - core.now) for client, until in core.reads.declined_until.items() if until >= core.now]
+    ends = core.reads.declined_until.items()
+    left = [(client, max(until - core.now, 0)) for client, until in ends if not until or until > core.now]
     return dict(left[-DECLINED_MAX:])
 
 

@@ -9,6 +9,8 @@ STUCK-4  With a quorum of DROP the batch runs without the operation. With a quor
 STUCK-5  A replica that has passed the operation answers with that quorum, or with RUN if it was never stuck on it.
 STUCK-6  A drop is followed by a checkpoint, which replicas without a vote fetch.
 STUCK-7  A stuck replica moves on to a round that f + 1 others have reached, and is stuck there without another try.
+STUCK-8  A key's operations in one batch share the limit. A replica at which they exceed it together is stuck on that
+         *share*, between two of them. If it is dropped, the key's requests end after one operation, for a while.
 """
 
 from __future__ import annotations
@@ -18,12 +20,12 @@ from typing import Final
 
 from quorate import features
 from quorate.core.context import MILLISECOND, Core
-from quorate.core.guard import Poll, keeps_penalties, waiting_record
-from quorate.core.meter import StuckCall
+from quorate.core.guard import Poll, waiting_record
+from quorate.core.penalties import CONCURRENT_CALLS
 from quorate.core.ports import Opened
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import Stuck
-from quorate.messages.skips import NOWHERE, Stance, StuckRecord, covers, label
+from quorate.messages.skips import NOWHERE, Stance, StuckRecord, covers, label, share_of
 
 RECORDS_KEPT: Final = 256
 """Number of recent records that outlive their checkpoint, which may not be on disk yet when it becomes stable."""
@@ -42,6 +44,16 @@ def is_limited(core: Core, sequence_number: int, digest: bytes, position: int) -
         return False
     records = _records_of(core, sequence_number, digest)
     return all(one.position < position or (one.position == position and one.has_next_round) for one in records)
+
+
+def is_share_limited(core: Core, sequence_number: int, digest: bytes, client: bytes) -> bool:
+    """STUCK-8: whether this replica may report a key's share as stuck. Any thread may ask."""
+    tables = core.tables
+    if tables.state_format < features.SHARED_LIMIT or CONCURRENT_CALLS in tables.penalties.suspensions(
+        client, tables.time
+    ):
+        return False
+    return is_limited(core, sequence_number, digest, share_of(client))
 
 
 def limit_factor(core: Core, sequence_number: int, digest: bytes, position: int) -> int:
@@ -124,8 +136,6 @@ def settle(core: Core) -> bool:
         patience = SLOWEST_PEER * cost + core.settings.view_change_timeout_max_ms * MILLISECOND
         guard.poll = Poll(record.operation, core.now + patience, record.round, rounds)
     poll = guard.poll
-    if not keeps_penalties(core):
-        _charge(core, record)
     if record.stance is Stance.STUCK and (vote := choose_vote(core, poll)) is not None:
         voted = record._replace(stance=vote)
         if _keep(core, voted):
@@ -170,19 +180,6 @@ def conclude(core: Core, poll: Poll, record: StuckRecord) -> bool:
     else:
         core.note("operation-resumed", operation=name, why=record.cause)
     return True
-
-
-def _charge(core: Core, record: StuckRecord) -> None:
-    """Charge a stuck operation to its client, so that its retries yield to other clients.
-
-    The end of the vote would be too late: a faster quorum may have answered, and the retry may be here already.
-    """
-    batch, position = core.log.batch(record.digest), record.position
-    for request in () if batch is None else batch.requests:
-        if 0 <= position < len(request.operations):
-            limit = core.settings.call_cpu_ms * MILLISECOND
-            core.meter.stuck = StuckCall(request.client, request.session, record.operation, limit)
-        position -= len(request.operations)
 
 
 def _records_of(core: Core, sequence_number: int, digest: bytes) -> list[StuckRecord]:

@@ -1,8 +1,8 @@
 """The core's replicated tables: all replicated state apart from the service's.
 
 They are the client table (exactly-once execution, OSDI'99 4.1), the access table, the members, the approvals, the
-recoveries, the disk reports, the agreed time and the seed. Every checkpoint's digest covers them (ACCESS-5, EPOCH-4,
-MEMBER-1).
+recoveries, the disk reports, the penalties, the agreed time and the seed. Every checkpoint's digest covers them
+(ACCESS-5, EPOCH-4, MEMBER-1).
 Views, replica ids and MACs are not in them, as these differ between correct replicas (facts 1.3).
 """
 
@@ -23,6 +23,7 @@ from quorate.core.agreed_time import AgreedTime
 from quorate.core.approvals import Approvals
 from quorate.core.disk_table import DiskReport, DiskTable, report_in
 from quorate.core.members import Members
+from quorate.core.penalties import Penalties
 from quorate.core.recoveries import Recoveries
 from quorate.core.sessions import IDLE_MAX, SessionHistory, Timestamps, sessions_max
 from quorate.errors import MalformedMessage, UnknownStateFormat
@@ -98,6 +99,7 @@ class TablesSnapshot(Struct, frozen=True, array_like=True):
     members: bytes = b""
     approvals: bytes = b""
     disks: bytes = b""
+    penalties: bytes = b""
 
     def digest(self, row_digests: dict[bytes, bytes] | None = None) -> bytes:
         """Return the tables' digest, which a CHECKPOINT's digest covers.
@@ -119,6 +121,8 @@ class TablesSnapshot(Struct, frozen=True, array_like=True):
             hashed = sha256(b"quorate approvals" + hashed.digest() + sha256(self.approvals).digest())
         if self.disks:
             hashed = sha256(b"quorate disks" + hashed.digest() + sha256(self.disks).digest())
+        if self.penalties:
+            hashed = sha256(b"quorate penalties" + hashed.digest() + sha256(self.penalties).digest())
         for client in sorted(row_digests):
             hashed.update(row_digests[client])
         return hashed.digest()
@@ -151,6 +155,7 @@ class ReplicatedTables:
         self.is_multi_party = False
         self.approvals: Final = Approvals(approvals_needed)
         self.access: Final = access
+        self.penalties: Final = Penalties()
         self.recoveries: Final = recoveries or Recoveries()
         self.disks: Final = DiskTable(() if members is None else members.keys, headroom)
         self.state_format = state_format
@@ -215,7 +220,7 @@ class ReplicatedTables:
         if authority is not None:
             authority.is_multi_party, authority.find = is_multi_party, self.access.find
             authority.has_permit, authority.use_permit = self.approvals.has_permit, self.approvals.use_permit
-            authority.save_permits = self.approvals.save_permits
+            authority.save_permits, authority.lift_penalties = self.approvals.save_permits, self.penalties.lift
 
     def session(self, client: bytes, session: int) -> SessionRow | None:
         """The row of a session."""
@@ -411,7 +416,7 @@ class ReplicatedTables:
         members = b"" if self._members is None else self._members.encode()
         access, recoveries, time = self.access.encode(), self.recoveries.encode(), self.agreed_time
         newer = self.state_format, time.proposed, members, self.approvals.encode(), self.disks.encode()
-        return TablesSnapshot(time.now, self.seed, rows, access, recoveries, *newer)
+        return TablesSnapshot(time.now, self.seed, rows, access, recoveries, *newer, self.penalties.encode())
 
     def restore(self, snapshot: TablesSnapshot) -> None:
         """Load a snapshot. Raises MalformedMessage if it is damaged, and UnknownStateFormat if a newer version of
@@ -431,6 +436,7 @@ class ReplicatedTables:
         self.access.restore(snapshot.access)
         self.approvals.restore(snapshot.approvals)
         self.disks.restore(snapshot.disks)
+        self.penalties.restore(snapshot.penalties)
         is_present = self._members is None or self._members.restore(snapshot.members)
         self.recoveries.restore(snapshot.recoveries if is_present else b"")
         self.agreed_time = AgreedTime(snapshot.time, snapshot.proposed_time)
@@ -443,7 +449,7 @@ class ReplicatedTables:
 
 def encode_snapshot(snapshot: TablesSnapshot) -> bytes:
     """Encode a snapshot for the journal. Empty trailing tables are omitted, to match older versions' encoding."""
-    end = None if snapshot.disks else -1 if snapshot.members or snapshot.approvals else -3
+    end = None if snapshot.penalties else -1 if snapshot.disks else -2 if snapshot.members or snapshot.approvals else -4
     return msgspec.msgpack.encode(msgspec.structs.astuple(snapshot)[:end])
 
 

@@ -180,6 +180,10 @@ class RevokeOwner(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tr
     owner: ClientName
 
 
+class LiftPenalties(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=17):
+    """End the suspensions of all keys, and forget their dropped operations. It needs format 6."""
+
+
 AccessOperation = (
     AddClient
     | RevokeClient
@@ -197,6 +201,7 @@ AccessOperation = (
     | AssignOwner
     | PermitAction
     | RevokeOwner
+    | LiftPenalties
 )
 AuditorOperation = ListClients | ListProposals | ListAudit | Mark
 NO_OPERATION: Final = "not an operation on the access table"

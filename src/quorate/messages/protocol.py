@@ -22,7 +22,7 @@ from quorate.messages.fields import Natural as Natural
 from quorate.messages.fields import ReplicaId as ReplicaId
 from quorate.messages.proofs import ForProofs
 from quorate.messages.reads import Await, Read, ReadReply
-from quorate.messages.skips import FIRST_TIMER, Stance
+from quorate.messages.skips import FIRST_SHARE, Stance
 
 SEPARATE_BYTES: Final = 1024
 """Requests with a larger frame are transmitted separately from their PRE-PREPARE (SEP-1)."""
@@ -295,7 +295,7 @@ class Stuck(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, ta
 
     sequence_number: Natural
     digest: Digest
-    position: Annotated[int, Meta(ge=FIRST_TIMER, lt=2**32)]
+    position: Annotated[int, Meta(ge=FIRST_SHARE, lt=2**32)]
     stance: Stance
     replica: ReplicaId
     round: Annotated[int, Meta(ge=0, lt=2**32)] = 0
@@ -352,7 +352,8 @@ class Outcome:
     SESSION_EXPIRED: Final = 7
     """The session is closed, and no copy of this request was executed. It may be sent in another session (SESS-3)."""
     ABORTED: Final = 8
-    """The last operation in the reply was dropped and changed nothing (GUARD-4). Those before it were executed."""
+    """The last operation in the reply was dropped (GUARD-4) or is suspended (STUCK-9), and changed nothing. Those
+    before it were executed."""
 
 
 class BackupAnswer:

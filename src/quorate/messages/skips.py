@@ -16,6 +16,10 @@ QUERY: Final = -3
 """The position while a query is running, outside of any batch."""
 FIRST_TIMER: Final = -1000
 """The position of the first timer that a tick fires. The others follow it."""
+SHARE_DIGITS: Final = 12
+FIRST_SHARE: Final = -(2**49)
+"""The position of a key's operations as a whole (STUCK-8) is this plus the key's first `SHARE_DIGITS` hex digits. So
+it precedes all others, and a replica that is stuck there has passed nothing."""
 
 Skip = bool | tuple[int, ...]
 """False for nothing, True for the whole batch, or the sorted positions of single operations."""
@@ -74,9 +78,19 @@ class StuckRecord(NamedTuple):
         )
 
 
+def share_of(client: bytes) -> int:
+    """Return the position of a key's operations as a whole."""
+    return FIRST_SHARE + int(client.hex()[:SHARE_DIGITS], 16)
+
+
+def is_share(position: int) -> bool:
+    """Whether a position comes from `share_of`."""
+    return position < FIRST_TIMER
+
+
 def covers(skip: Skip, position: int) -> bool:
     """Whether *skip* leaves out the operation at *position*. The tick includes its timers."""
-    return skip if isinstance(skip, bool) else position in skip or (position < QUERY and TICK in skip)
+    return skip if isinstance(skip, bool) else position in skip or (FIRST_TIMER <= position < QUERY and TICK in skip)
 
 
 def merged(first: Skip, second: Skip) -> Skip:
@@ -87,9 +101,12 @@ def merged(first: Skip, second: Skip) -> Skip:
 
 
 def label(sequence_number: int, position: int) -> str:
-    """Name an operation as `quorate skip` accepts it: 1207.3, 1207.tick, 1207.timer0, or 1207 without a position."""
+    """Name an operation as `quorate skip` accepts it: 1207.3, 1207.tick, 1207.timer0, 1207.client5f0c11d2a9e4, or 1207
+    without a position."""
     if position == NOWHERE:
         return str(sequence_number)
+    if is_share(position):
+        return f"{sequence_number}.client{position - FIRST_SHARE:0{SHARE_DIGITS}x}"
     if position < QUERY:
         return f"{sequence_number}.timer{position - FIRST_TIMER}"
     return f"{sequence_number}.{'tick' if position == TICK else position}"

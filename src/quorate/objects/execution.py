@@ -19,7 +19,7 @@ from quorate import features
 from quorate.contract.authority import Authority
 from quorate.contract.hooks import Positions
 from quorate.core.ports import Context
-from quorate.objects import calls, penalties, timers
+from quorate.objects import calls, timers
 from quorate.objects.arguments import read_arguments
 from quorate.objects.calls import JSON_SUFFIX, Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
@@ -45,7 +45,6 @@ from quorate.objects.lock_queues import QUEUE, WAIT, QueueRow, has_queue, is_dis
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
 from quorate.objects.outcomes import Caller
-from quorate.objects.penalties import RESUME
 from quorate.objects.permissions import BuiltIn
 from quorate.objects.rows import ChangedRows, Rows, next_number
 from quorate.objects.served import Served
@@ -118,8 +117,6 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
         return served.classes[min(served.classes)], OF_NO_CLASS[call.method]  # any class will do
     if call.method == SCHEMAS.name and state_format >= features.JSON_CALLS:
         return served.classes[min(served.classes)], SCHEMAS
-    if call.method == RESUME.name and state_format >= features.SUSPENDED_CALLS:
-        return served.classes[min(served.classes)], RESUME
     stored = served.named(call.kind)
     if call.method == WAIT.name and has_queue(stored.kind, state_format):
         return stored, WAIT
@@ -217,8 +214,6 @@ class Execution:
             return codec.write(describe_served(self._served, self._context.state_format))
         if method is READ_CATALOGUE:
             return write_catalogue(self._served.catalogue)
-        if method is RESUME:
-            return codec.write(self._lift_penalties())
         self._refuse_unless_open(stored, method, call)
         self._tickets = {}
         arguments, result = stored.codecs_of(method) if has_types else NO_CODECS
@@ -235,8 +230,6 @@ class Execution:
 
     def _refuse_unless_open(self, stored: StoredClass, method: Method, call: Call) -> None:
         """Raise unless this client may send the call at all."""
-        if self._rows.get(penalties.ROW) is not None:
-            penalties.refuse_if_suspended(self._rows, self._context.client, penalties.title_of(stored, call.method))
         prefixes = self._context.prefixes
         if prefixes and not stored.key_of(call.name).startswith(prefixes):
             raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
@@ -246,13 +239,6 @@ class Execution:
         if is_guarded and method.name in self._served.shortcuts[stored.name]:
             # As for an unknown method, so that clients fall back to the public ones.
             raise LookupError(f"with multi_party, {stored.kind.name} has no {method.name}: call its public methods")
-
-    def _lift_penalties(self) -> int:
-        """With `multi_party` an administrator cannot lift those of its own organisation."""
-        if not self._context.is_administrator:
-            raise PermissionError("only an administrator may resume suspended methods")
-        own = self.owner_of(self._context.client) if self._service.authority.is_multi_party else None
-        return penalties.lift(self._rows, lambda client: self.owner_of(client) == own)
 
     def _refuse_if_kept(self, stored: StoredClass, name: str) -> None:
         for prefix, keeper in self._served.kept.get(stored.kind.full_name, {}).items():

@@ -27,7 +27,6 @@ from quorate.objects.deliveries import GIVE_BACK
 from quorate.objects.idempotency import read_keyed
 from quorate.objects.inspection import OF_NO_CLASS, SCHEMAS, SHOW
 from quorate.objects.lock_queues import WAIT
-from quorate.objects.penalties import RESUME
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value
 from quorate.objects.values.instances import Parts, member_name, parts_of, plain
@@ -41,7 +40,7 @@ _EXTRA_CHARACTERS: Final = 1 << 20
 """Output limits, beyond which raw bytes are shown. Shared references can expand a few bytes to any amount of text."""
 _BUILT_IN: Final = {
     name: name.removeprefix("*").replace(" ", "_")
-    for name in (*EVERY, *OF_SERVICE, *OF_NO_CLASS, SCHEMAS.name, SHOW.name, WAIT.name, GIVE_BACK.name, RESUME.name)
+    for name in (*EVERY, *OF_SERVICE, *OF_NO_CLASS, SCHEMAS.name, SHOW.name, WAIT.name, GIVE_BACK.name)
 } | {SWITCH: "upgrade_classes"}
 """Built-in calls are shown as functions, so that no method can be mistaken for one."""
 

@@ -7,13 +7,10 @@ millisecond of work for it, it waits for two. When the worker stops, the job get
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from heapq import nlargest
 from math import exp, inf
-from operator import itemgetter
 from typing import Final, Generic, TypeVar
-
-from quorate.core.meter import StuckCall
 
 Connection = TypeVar("Connection")
 
@@ -36,14 +33,6 @@ ACTIVE: Final = 100_000
 """Microseconds for which heavy clients stay throttled after a light client's last message."""
 DEBT_MAX: Final = 2_000_000
 REVIEW_INTERVAL: Final = 25_000
-STUCK_COST_MIN: Final = 5_000_000
-"""Minimum cost of a stuck call. Besides `call_cpu_ms` it takes a rollback, a vote and a checkpoint."""
-PROBATION: Final = 10
-"""Length of a key's probation, as a multiple of the call's cost. Another stuck call in that time is a repeat."""
-PROBATIONS_MAX: Final = 256
-"""Number of probations that outlive the process."""
-IDLE: Final = 2_000_000
-"""Microseconds for which suspended connections stay unserved after another client's last message."""
 
 
 @dataclass(slots=True)
@@ -56,19 +45,6 @@ class Account:
     present_until: int = 0
 
 
-@dataclass(slots=True)
-class _Probation(Generic[Connection]):
-    """A key with a recent stuck call. A repeat costs far more than `DEBT_MAX`, so it is paid by a suspension."""
-
-    first_call: StuckCall | None
-    """None if it came in an earlier process."""
-    first_connection: Connection | None = None
-    has_reconnected: bool = False
-    until: int = 0
-    suspended_until: int = 0
-    suspended: set[Connection] = field(default_factory=set)
-
-
 class Accounts(Generic[Connection]):
     """Usage accounts: one per connection, and one per key for unknown or closed connections."""
 
@@ -79,9 +55,7 @@ class Accounts(Generic[Connection]):
         self.heavy_connections: dict[Connection, Account] = {}
         self.throttled: set[bytes] = set()
         """The client keys that are throttled, as a whole or on one connection."""
-        self._probations: dict[bytes, _Probation[Connection]] = {}
         self._reviewed_at = 0
-        self._idle_at = 0
         self._contended_until = 0
         self._paid_until = 0
 
@@ -92,14 +66,6 @@ class Accounts(Generic[Connection]):
     def is_heavy(self, key: bytes, connection: Connection | None) -> bool:
         """Whether a connection is throttled until `resume_at`."""
         return connection in self.heavy_connections or key in self._heavy_keys
-
-    def is_suspended(self, key: bytes, connection: Connection | None, now: int) -> bool:
-        """Whether a connection's requests and READs are ignored. Its client retransmits them."""
-        return now < min(self._suspended_until(key, connection), self._idle_at)
-
-    def _suspended_until(self, key: bytes, connection: Connection | None) -> int:
-        probation = self._probations.get(key)
-        return probation.suspended_until if probation is not None and connection in probation.suspended else 0
 
     def is_contended(self, now: int) -> bool:
         """Whether an unthrottled client was active recently, so that heavy clients must wait."""
@@ -129,46 +95,10 @@ class Accounts(Generic[Connection]):
         self._accounts[key, connection].present_until = now + PRESENT
         if not self.is_heavy(key, connection):
             self._contended_until = now + ACTIVE
-        if connection is not None and self._probations and now >= self._suspended_until(key, connection):
-            self._idle_at = now + IDLE
-
-    def note_stuck(self, call: StuckCall, connection: Connection | None, now: int) -> None:
-        """Record that a call still blocks the replica. If it is a repeat, suspend its connection."""
-        probation, cost = self._probations.setdefault(call.client, _Probation(call)), max(call.limit, STUCK_COST_MIN)
-        probation.until, self._idle_at = now + PROBATION * cost, now + IDLE
-        self._reported[call.client] = max(self._reported[call.client], call.limit)
-        if call == probation.first_call:
-            probation.first_connection = connection
-            return
-        if now >= probation.suspended_until:
-            probation.suspended.clear()
-        probation.suspended_until = now + (SLOWDOWN - 1) * cost
-        probation.has_reconnected |= connection is None or connection is not probation.first_connection
-        if connection is not None:
-            probation.suspended.add(connection)
-        self.throttled.add(call.client)
-
-    def probations(self) -> dict[bytes, int]:
-        """Return when each key's probation ends, for the process that replaces this one."""
-        return dict(
-            nlargest(PROBATIONS_MAX, ((key, one.until) for key, one in self._probations.items()), itemgetter(1))
-        )
-
-    def resume_probations(self, ends: dict[bytes, int]) -> None:
-        """Continue the `probations` of the previous process."""
-        self._probations |= {key: _Probation(None, until=until) for key, until in ends.items()}
-
-    def open(self, key: bytes, connection: Connection, now: int) -> None:
-        """Extend a key's suspension to a new connection, if its stuck calls came on more than one."""
-        probation = self._probations.get(key)
-        if probation is not None and probation.has_reconnected and now < probation.suspended_until:
-            probation.suspended.add(connection)
 
     def close(self, key: bytes, connection: Connection) -> None:
         """Charge a closed connection's usage to its key, so reconnecting gains nothing."""
         self.heavy_connections.pop(connection, None)
-        if key in self._probations:
-            self._probations[key].suspended.discard(connection)
         if (closed := self._accounts.pop((key, connection), None)) is not None:
             self._accounts[key, None].work += closed.work
 
@@ -194,14 +124,13 @@ class Accounts(Generic[Connection]):
             account.charges *= factor
             if now >= account.present_until and account.work < 100:
                 del self._accounts[owner]
-        self._probations = {key: one for key, one in self._probations.items() if now < one.until}
         factor = exp(-passed / REPORT_WINDOW)
         self._reported = defaultdict(float, {key: work * factor for key, work in self._reported.items() if work > 1})
 
     def _classify(self, now: int) -> None:
         present = {owner: account.work for owner, account in self._accounts.items() if now < account.present_until}
         self.heavy_connections = {}
-        self.throttled = {key for key, one in self._probations.items() if now < one.suspended_until}
+        self.throttled = set()
         others: defaultdict[bytes, float] = defaultdict(float)
         most = max((work for (_, connection), work in present.items() if connection is not None), default=0)
         threshold = max(HEAVY_CONNECTION * WINDOW, most / HEAVIER)  # moderate users are not queued with the heaviest

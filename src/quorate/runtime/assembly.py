@@ -159,13 +159,12 @@ class Assembly:
             if self.attempts.fatal_reader is not None:
                 notes.restart.declined[self.attempts.fatal_reader] = 0
         self.replica.resume(notes.restart, clock.now(), microseconds_now() - notes.ended_at)
-        self.throttle.accounts.resume_probations(notes.probations)
 
     def environment_of_watchdog(self) -> dict[str, str] | None:
         """Return the environment with which the native watchdog replaces the process, or None if the state would be
         lost."""
         restart = Restart("a call ignored its interrupt", None, self.replica.declined_readers())
-        notes = RestartNotes(restart, 0, self.throttle.accounts.probations(), was_overdue=True)
+        notes = RestartNotes(restart, 0, was_overdue=True)
         return None if self.found.keeper is None else os.environ | notes.variable()
 
     def hand_over(self, restart: Restart | None = None) -> None:
@@ -176,7 +175,7 @@ class Assembly:
             if restart is not None:
                 ring = self.replica.core.replay.ring
                 checksums = pass_on(ring) if is_in_memory and ring is not None else None
-                notes = RestartNotes(restart, microseconds_now(), self.throttle.accounts.probations(), checksums)
+                notes = RestartNotes(restart, microseconds_now(), checksums)
                 os.environ |= notes.variable()
             records = [*self.found.records, *self.driver.records()] if is_in_memory else []
             if is_in_memory and (self.found.votes_lost is None or RecoveryRecord(True) in records):

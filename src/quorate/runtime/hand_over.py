@@ -39,8 +39,6 @@ class RestartNotes(msgspec.Struct):
 
     restart: Restart
     ended_at: int
-    probations: dict[bytes, int]
-    """See `runtime.accounts`."""
     checksums: int | None = None
     """For a diskless replica, the descriptor of a file with its checksums (DISK-7)."""
     was_overdue: bool = False
@@ -53,7 +51,7 @@ class RestartNotes(msgspec.Struct):
 
 def take_notes() -> RestartNotes:
     """Return the previous process's notes once, or empty ones. Those of another release may be unreadable."""
-    notes = RestartNotes(Restart("", None, {}), 0, {})
+    notes = RestartNotes(Restart("", None, {}), 0)
     with suppress(msgspec.DecodeError):
         notes = msgspec.json.decode(os.environ.pop(NOTES, ""), type=RestartNotes)
     notes.ended_at = notes.ended_at or microseconds_now()

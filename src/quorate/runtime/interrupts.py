@@ -15,6 +15,7 @@ import signal
 import sys
 import threading
 import traceback
+from collections import Counter
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
@@ -27,8 +28,9 @@ from quorate.core import stuck
 from quorate.core.context import Core
 from quorate.core.guard import Interruption
 from quorate.errors import ConfigurationError
-from quorate.messages.skips import NOWHERE, covers
+from quorate.messages.skips import NOWHERE, covers, share_of
 from quorate.runtime.disk.attempts import Executing
+from quorate.runtime.disk.skipped import Batch
 from quorate.runtime.lifetime import STOP_SIGNALS, own_arguments
 from quorate.runtime.logged_service import LOOK_SECONDS, Call, Present, WatchedService
 from quorate.runtime.service_exits import Interrupted
@@ -66,6 +68,10 @@ class Interrupts:
         self.interval: Final = min(LOOK_SECONDS, max(self._limit / 4, _SHORTEST_SECONDS))
         self._timer_seconds: Final = 4 * self.interval + 0.5
         self._sample = _Sample(None, NOWHERE, 0.0, 0.0)
+        self._shares: Counter[bytes] = Counter()
+        """The milliseconds of CPU time that each key has used in `_shared_batch`."""
+        self._shared_batch: Batch | None = None
+        self._shared_until = 0.0
         self._watchdog: Watchdog | None = None
 
     def start(self, environment: Mapping[str, str] | None = None) -> None:
@@ -118,8 +124,10 @@ class Interrupts:
         call, sample = self._service.present, self._sample
         times = os.times()  # inside a method, the clocks of `time` give the agreed time
         now = _Sample(call, self._attempts.position[0], times.elapsed, times.user + times.system)
+        self._charge_share(now)
         if call is None or call is not sample.call or now.position != sample.position:
             self._sample = now
+            self._end_share(call)
             return None
         lasted = now.wall - sample.wall
         if lasted < _SHORTEST_SECONDS:
@@ -133,11 +141,36 @@ class Interrupts:
             self._service.interrupted = call
         return self._too_long if is_late else cause
 
+    def _charge_share(self, now: _Sample) -> None:
+        """STUCK-8: charge the time since the last sample to the key whose operation is running."""
+        if (batch := self._attempts.present) != self._shared_batch or self._core.guard.interruption is not None:
+            self._shared_batch, self._shares = batch, Counter()
+        elif now.call is not None and not isinstance(now.call, Call):
+            self._shares[now.call[1].client] += round(1000 * (now.cpu - self._shared_until))
+        self._shared_until = now.cpu
+
+    def _end_share(self, call: Call | Present | None) -> None:
+        """STUCK-8: if the key of a new operation has used up its share, end the batch after that operation."""
+        core, batch = self._core, self._shared_batch
+        if batch is None or call is None or isinstance(call, Call):
+            return
+        client = call[1].client
+        position = share_of(client)
+        is_late = self._shares[client] >= 1000 * self._limit * stuck.limit_factor(core, *batch, position)
+        if is_late and stuck.is_share_limited(core, *batch, client):
+            cause = (
+                f"the calls of client {client.hex()[:8]} together exceeded call_cpu_ms of {core.settings.call_cpu_ms}"
+            )
+            interruption = Interruption(batch.sequence_number, position, cause, True)
+            if self._service.present is call:  # the batch may have ended meanwhile
+                core.guard.interruption = interruption
+
     def _interrupt_batch(self, call: Call | Present, position: int, cause: str | None, used: float) -> str | None:
         guard, batch = self._core.guard, self._attempts.present
         if batch is None or position == NOWHERE or guard.is_skipping or position in guard.dropped:
             return None  # a rollback repeats earlier batches, or this is neither an operation nor a tick
-        if (known := guard.interruption) is not None and known.sequence_number == batch.sequence_number:
+        known = guard.interruption
+        if known is not None and known.sequence_number == batch.sequence_number and known.needs_restart:
             return known.cause
         with suppress(ConfigurationError):  # the core reports a damaged list
             if covers(self._attempts.is_skipped(*batch), position):

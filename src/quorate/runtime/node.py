@@ -167,7 +167,6 @@ class Node:
         """Register a newly authenticated link."""
         self._colleagues.forget(link.peer.replica_id)
         self._roster.add(link)
-        self._throttle.accounts.open(link.peer.public_key, link, self._clock.now())
         self._telemetry.link_changed("link-opened", link.peer, {})
         if link.peer.replica_id is not None:
             self._newcomers.add(link.peer.replica_id)

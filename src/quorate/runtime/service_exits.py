@@ -67,7 +67,7 @@ class WithoutExits(ServiceWrapper):
             runs_on_full_disk=hooks.runs_on_full_disk and guard("runs_on_full_disk", hooks.runs_on_full_disk),
             fit_to_disks=hooks.fit_to_disks and guard("fit_to_disks", hooks.fit_to_disks),
             skip_tick=hooks.skip_tick and guard("tick", hooks.skip_tick),
-            skip_operation=hooks.skip_operation and guard("skip_operation", hooks.skip_operation),
+            methods_of=hooks.methods_of and guard("methods_of", hooks.methods_of),
             time_set_back=hooks.time_set_back and guard("time_set_back", hooks.time_set_back),
             state_was_repaired=hooks.state_was_repaired and guard("install", hooks.state_was_repaired),
         )

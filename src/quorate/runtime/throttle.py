@@ -83,10 +83,8 @@ class Throttle:
         return [(link, frame) for link, frame in arrived if not self._hold(link, frame, now)] + self._release(now)
 
     def _hold(self, link: Link, frame: bytes, now: int) -> bool:
-        """Queue a frame, or drop it if its connection is suspended or its client's queue is full. Return False if it
-        need not wait."""
-        is_suspended = self.accounts.is_suspended(link.peer.public_key, link, now)
-        if not (is_suspended or link in self._queues or self.accounts.is_heavy(link.peer.public_key, link)):
+        """Queue a frame, or drop it if its client's queue is full. Return False if it need not wait."""
+        if not (link in self._queues or self.accounts.is_heavy(link.peer.public_key, link)):
             return False
         try:
             payload = decode_envelope(frame).payload
@@ -96,7 +94,7 @@ class Throttle:
             held = _Held(frame, now, kind is Read, request_digest(payload) if kind is Request else b"")
         except MalformedMessage:
             held = _Held(frame, now)
-        if (is_suspended and (held.is_read or held.digest)) or self._bytes[link.peer.public_key] >= BYTES_PER_KEY_MAX:
+        if self._bytes[link.peer.public_key] >= BYTES_PER_KEY_MAX:
             self.held_messages += 1
             return True
         self._bytes[link.peer.public_key] += len(frame) + FRAME_OVERHEAD
@@ -140,9 +138,6 @@ class Throttle:
         accounts, charges = self.accounts, self.meter.charges
         if accounts.review(now):
             self._advise(now)
-        if (call := self.meter.stuck) is not None:
-            accounts.note_stuck(call, self._origin(call.client, True, call.session), now)
-            self.meter.stuck = None
         for key, kind, number, operations, work in charges:
             link = self._origin(key, kind == REQUEST, number)
             backlog = 0 if link is None or kind == AWAIT else len(self._queues.get(link, ()))

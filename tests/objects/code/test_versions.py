@@ -164,6 +164,16 @@ def test_only_another_version_resumes_suspended_timers(machine: Machine, state_f
         assert machine.service.suspended_timers() == ([] if expected else ["Account.deposit"])
 
 
+def test_only_another_version_lifts_the_penalties_of_clients(machine: Machine) -> None:
+    lifted: list[bool] = []
+    ask = partial(machine.ask, is_administrator=True, state_format=6)
+    first, second = (stage(machine.path, text.encode()) for text in (FIRST, SECOND))
+    ask("deposit", 0)
+    machine.service.authority.lift_penalties = partial(lifted.append, True)
+    for version, expected in ((first, []), (second, [True])):
+        assert (ask(SWITCH, version), lifted) == (None, expected)
+
+
 def test_a_class_may_say_what_becomes_of_its_old_fields(machine: Machine) -> None:
     machine.ask("deposit", 5)
     machine.switch(RENAMED)

@@ -87,8 +87,9 @@ class Terms(NamedTuple):
 
     @property
     def has_endless_calls(self) -> bool:
-        """Whether the run has calls that never end. They need a copy of the module, and a low `call_cpu_ms`."""
-        return self.has_changes and not self.has_default_settings and upgradable_module(self.service) is not None
+        """Whether the run has calls that never end. They need Lua or a copy of the module, and a low `call_cpu_ms`."""
+        can_loop = describe(self.service) is describe("redis") or upgradable_module(self.service) is not None
+        return self.has_changes and not self.has_default_settings and can_loop
 
     def plan(self) -> list[Step | Change]:
         """Generate the schedule of faults and reconfigurations.
@@ -191,8 +192,9 @@ def chaos(
 
     With the replicated classes of a module, callers make up calls from the types of the methods, and every answer has
     to be that of the class itself. A module in the current folder is also upgraded, in a copy. Each new version adds a
-    field to the classes that contain the comment line `# chaos: add fields`. The copy also gets a method that
-    never ends, whose calls must be dropped and change nothing (not with --default-settings).
+    field to the classes that contain the comment line `# chaos: add fields`. The copy also gets writes,
+    reads, watches and timers that never end, and Redis gets such a script. They must be dropped and change nothing (not
+    with --default-settings).
 
     Links are cut between network namespaces; without the permission to create them, this fault is skipped, with a
     notice. When something is broken, the folder with the logs, the history and the replicas' files stays.

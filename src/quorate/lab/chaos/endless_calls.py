@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from itertools import cycle
 from pathlib import Path
 from random import Random
@@ -11,11 +12,14 @@ from typing import Final
 
 import msgspec
 
+from quorate.admin.members import change_settings
+from quorate.admin.watching import Options
 from quorate.client.aio import AsyncClient, connect
 from quorate.errors import CallAborted
+from quorate.lab.chaos.plan import SMALL_WORK_MS
 from quorate.lab.chaos.workload import BaseWorkload
 from quorate.objects.calls import Call, Returned, decode_answer, encode_plain
-from quorate.objects.penalties import RESUME
+from quorate.services.registry import describe
 
 CALL_CPU_MS: Final = 1000
 SOURCE: Final = b"""
@@ -39,10 +43,15 @@ def _chaos_loop():
 @_quorate.replicated
 class ChaosCounter:
     count: int = 0
+    trap: int = 0
 
     def add(self) -> int:
         self.count += _chaos_cache["step"]
         return self.count
+
+    def add_slowly(self) -> int:
+        sum(range(5 * 10**6))
+        return self.add()
 
     def add_forever(self) -> None:
         while True:
@@ -60,12 +69,35 @@ class ChaosCounter:
     @_quorate.reads
     def read_forever(self) -> None:
         _chaos_refresh(_chaos_loop)
+
+    @_quorate.reads
+    def watched(self) -> None:
+        if self.trap:
+            _chaos_refresh(_chaos_loop)
+
+    def set_trap(self) -> None:
+        self.trap = self.count
+
+    def remove_trap(self) -> None:
+        self.trap = 0
+
+    def set_timers(self) -> None:
+        self.set_trap()
+        _quorate.call_later(0, self.add)
+        _quorate.call_later(0, self.fire, self.trap)
+        _quorate.call_later(0, self.add)
+
+    def fire(self, trap: int) -> None:
+        if self.trap == trap:  # after the drop it fires again at the next upgrade, when replicas may be down
+            self.add()
+            _chaos_refresh(_chaos_loop)
 """
 """Appended to the copy of the user's module, since replicas never interrupt Quorate's own code. A process that goes on
 after an interrupt has a torn cache, and counts wrongly."""
-_IN_C, _READ = "loop_in_c", "read_forever"
-METHODS: Final = ("add_forever", "loop_in_cache", "allocate", _READ, _IN_C)
+_SCRIPT: Final = "while true do redis.call('INCR', KEYS[1]) end"
+_SLOW_CALLS: Final = 32
 _TIMEOUT_SECONDS: Final = 170.0
+_Kind = Callable[[AsyncClient], Awaitable[None]]
 
 
 class EndlessCalls(BaseWorkload):
@@ -76,8 +108,10 @@ class EndlessCalls(BaseWorkload):
 
     def __init__(self, folder: Path, seed: int = 0, *, ends_c_code: bool = False) -> None:
         super().__init__()
-        methods = [one for one in METHODS if ends_c_code or one != _IN_C]
-        self._methods = cycle(Random(f"endless calls {seed}").sample(methods, len(methods)))
+        methods = ["add_forever", "loop_in_cache", "allocate", *(["loop_in_c"] if ends_c_code else [])]
+        kinds: list[_Kind] = [partial(self._in_write, method) for method in methods]
+        kinds += self._in_read, self._in_watch, self._in_timer, self._in_many_calls
+        self._kinds = cycle(Random(f"endless calls {seed}").sample(kinds, len(kinds)))
         self._folder = folder
         self._count = 0
         self.problems: list[str] = []
@@ -92,17 +126,15 @@ class EndlessCalls(BaseWorkload):
         """Do nothing: each call has its own connection."""
 
     async def call(self) -> None:
-        """Make an endless call between two healthy ones, and check all three."""
-        if (method := next(self._methods)) == _READ:  # behind a write it would be ordered at once
-            before, endless, after = [(await self._outcomes(one))[0] for one in ("add", method, "add")]
-        else:
-            before, endless, after = await self._outcomes("add", method, "add")
-        self.judge([endless], [before, after])
-        await self._outcomes(RESUME.name)  # or the replicas would refuse the next one without running it
+        """Make the next kind of endless call between healthy ones, and check them all."""
+        async with connect(self._folder, wait_seconds=0) as client:
+            await next(self._kinds)(client)
+            await client.access.lift_penalties()  # or the replicas would refuse the next one without running it
 
     async def read_all(self) -> None:
         """Check that no restart or restore has changed the count."""
-        self.judge([], await self._outcomes("add"))
+        async with connect(self._folder, wait_seconds=0) as client:
+            await self._add(client)
 
     def judge(self, endless: Sequence[object], healthy: Sequence[object]) -> None:
         """Check the results or exceptions of concurrent calls."""
@@ -112,12 +144,62 @@ class EndlessCalls(BaseWorkload):
         if any(count not in healthy for count in expected):
             self.problems.append(f"the counter of the endless calls answered {healthy}, not {expected}")
 
-    async def _outcomes(self, *methods: str) -> list[object]:
-        async with connect(self._folder, wait_seconds=0) as client:
-            return await asyncio.gather(*(_call(client, method) for method in methods), return_exceptions=True)
+    async def _in_write(self, method: str, client: AsyncClient) -> None:
+        before, endless, after = await self._outcomes(client, "add", method, "add")
+        self.judge([endless], [before, after])
+
+    async def _in_read(self, client: AsyncClient) -> None:
+        read = client.ask_later(_operation("read_forever"), True, _TIMEOUT_SECONDS)
+        self.judge(await asyncio.gather(read, return_exceptions=True), await self._outcomes(client, "add"))
+
+    async def _in_watch(self, client: AsyncClient) -> None:
+        await self._add(client)
+        known = await client.ask_later(operation := _operation("watched"), True, _TIMEOUT_SECONDS)
+        watch = asyncio.create_task(asyncio.wait_for(client.next_answer(operation, known), _TIMEOUT_SECONDS))
+        await self._add(client)  # meanwhile the replicas get the watch
+        await self._outcomes(client, "set_trap")
+        self.judge(await asyncio.gather(watch, return_exceptions=True), await self._outcomes(client, "add"))
+        await self._outcomes(client, "remove_trap")
+
+    async def _in_timer(self, client: AsyncClient) -> None:
+        await self._add(client)
+        await self._outcomes(client, "set_timers")
+        self._count += 2  # the endless timer's neighbours run before the next call
+        await self._add(client)
+        await self._outcomes(client, "remove_trap")
+
+    async def _in_many_calls(self, client: AsyncClient) -> None:
+        self.judge([], await self._outcomes(client, *["add_slowly"] * _SLOW_CALLS))
+
+    async def _add(self, client: AsyncClient) -> None:
+        self.judge([], await self._outcomes(client, "add"))
+
+    async def _outcomes(self, client: AsyncClient, *methods: str) -> list[object]:
+        return await asyncio.gather(*(self._call(client, method) for method in methods), return_exceptions=True)
+
+    async def _call(self, client: AsyncClient, method: str) -> object:
+        answer = decode_answer(await client.invoke(_operation(method), _TIMEOUT_SECONDS))
+        return msgspec.msgpack.decode(answer.values[0]) if isinstance(answer, Returned) else answer
 
 
-async def _call(client: AsyncClient, method: str) -> object:
-    operation = encode_plain([Call("ChaosCounter", "counter", method, msgspec.Raw(encode_plain([])))])
-    answer = decode_answer(await client.ask_later(operation, method == _READ, _TIMEOUT_SECONDS))
-    return msgspec.msgpack.decode(answer.values[0]) if isinstance(answer, Returned) else answer
+class EndlessScripts(EndlessCalls):
+    """The same for Redis, where the endless call is a Lua script."""
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__(folder)
+        self._kinds = cycle([partial(self._in_write, _SCRIPT)])
+
+    async def call(self) -> None:
+        """Raise the budget of work for this call, as it would end the script before the limit does."""
+        await change_settings(Options(self._folder), {"operation_work_ms": 5 * CALL_CPU_MS})
+        await super().call()
+        await change_settings(Options(self._folder), {"operation_work_ms": SMALL_WORK_MS})
+
+    async def _call(self, client: AsyncClient, method: str) -> object:
+        words = [b"INCR"] if method == "add" else [b"EVAL", method.encode(), b"1"]
+        reply = await client.invoke(describe("redis").encode([*words, b"chaos-counter"]), _TIMEOUT_SECONDS)
+        return int(reply[1:]) if reply.startswith(b":") else reply
+
+
+def _operation(method: str) -> bytes:
+    return encode_plain([Call("ChaosCounter", "counter", method, msgspec.Raw(encode_plain([])))])

@@ -36,7 +36,7 @@ from quorate.folders.member_folders import NO_KEY, create_member
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.paths import Path as LinkPath
 from quorate.lab.chaos.clients import ReconnectingClient
-from quorate.lab.chaos.endless_calls import EndlessCalls
+from quorate.lab.chaos.endless_calls import EndlessCalls, EndlessScripts
 from quorate.lab.chaos.members import CLIENTS, GATEWAYS
 from quorate.lab.chaos.plan import Change, ChangeKind, name_of
 from quorate.lab.chaos.upgrades import WorkingCopy
@@ -89,7 +89,11 @@ class LocalMachines:
         self._random = Random(f"log levels {seed}")
         self._clients = [ReconnectingClient(cluster.path / name) for name in CLIENTS]
         has_watchdogs = native.is_used and not in_python and cluster.configuration.settings.durability != "memory"
-        self.endless_calls: Final = EndlessCalls(cluster.client(), seed, ends_c_code=has_watchdogs)
+        self.endless_calls: Final = (
+            EndlessScripts(cluster.client())
+            if classes is None
+            else EndlessCalls(cluster.client(), seed, ends_c_code=has_watchdogs)
+        )
         self._children = Children()
         self._replicas: dict[int, Child] = {}
         self._gateways: dict[int, Child] = {}

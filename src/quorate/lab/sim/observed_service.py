@@ -42,7 +42,7 @@ class ObservedService(ServiceWrapper):
 
     def __init__(self, service: Service, disk: Disk, replica: int, judge: Judge) -> None:
         super().__init__(service)
-        self.before_execute: Callable[[bytes], None] | None = None
+        self.before_execute: Callable[[bytes, bytes], None] | None = None
         self._disk = disk
         self._replica = replica
         self._judge = judge
@@ -127,7 +127,7 @@ class ObservedService(ServiceWrapper):
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Execute one operation, and record it for the invariant checker."""
         if self.before_execute is not None:
-            self.before_execute(operation)
+            self.before_execute(operation, context.client)
         headroom = self._headroom[0]
         try:
             result = self.inner.execute(operation, context)

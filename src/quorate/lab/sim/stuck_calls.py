@@ -17,13 +17,15 @@ from quorate.lab.sim.disk import Disk
 from quorate.lab.sim.nodes import Link, ReplicaNode
 from quorate.lab.sim.plan import Plan
 from quorate.messages.protocol import Stuck
-from quorate.messages.skips import Skip, Stance, StuckRecord, merged
+from quorate.messages.skips import Skip, Stance, StuckRecord, is_share, merged, share_of
 
 if TYPE_CHECKING:
     from quorate.lab.sim.world import World
 
 _ONE_IN: Final = 12
 """Of this many operations, one exceeds the limit everywhere, and one does so by chance."""
+_SHARED_ONE_IN: Final = 3
+"""Of this many such operations, one exceeds only its key's share (STUCK-8)."""
 _FILLED_MAX: Final = 64
 """Each drop fills a checkpoint interval, so no further operation becomes slow once these add up to this number."""
 _REQUESTS_MAX: Final = 12
@@ -76,6 +78,14 @@ class MemoryAttempts(NoAttempts):
         dropped = tuple(one.position for one in self.stuck if one.is_dropped and one[:2] == (sequence_number, digest))
         return merged(self._skips.get(sequence_number, False), dropped)
 
+    def exceed_share(self, core: Core, client: bytes, cost: int = 2) -> None:
+        """End the batch after the running operation as the runtime would, unless a key's share has grown *cost*
+        times."""
+        if self.present is None or stuck.limit_factor(core, *self.present, share_of(client)) >= cost:
+            return
+        if stuck.is_share_limited(core, *self.present, client):
+            core.guard.interruption = Interruption(self.present[0], share_of(client), "they are too slow", True)
+
     def exceed_limit(self, core: Core, cost: int = 2) -> None:
         """Interrupt the running operation as the runtime would, unless its limit has grown *cost* times."""
         if self.present is None or stuck.limit_factor(core, *self.present, self.position[0]) >= cost:
@@ -112,7 +122,7 @@ class StuckCalls:
         """Drop the references to the cores (`World.close`)."""
         self._cores.clear()
 
-    def _run(self, node: ReplicaNode, attempts: MemoryAttempts, operation: bytes) -> None:
+    def _run(self, node: ReplicaNode, attempts: MemoryAttempts, operation: bytes, client: bytes) -> None:
         core = self._cores[node]
         kind = crc32(b"%d %b" % (self._world.plan.seed, operation)) % _ONE_IN
         # The judge would not excuse a replica without a vote that finishes a dropped operation, and has to fetch.
@@ -122,10 +132,15 @@ class StuckCalls:
         if attempts.present not in self._slow and len(self._slow) * core.settings.checkpoint_interval >= _FILLED_MAX:
             return
         self._slow.add(attempts.present)
-        lie = partial(self._lie, node, (*attempts.present, attempts.position[0]))
+        is_shared = crc32(operation) % _SHARED_ONE_IN == 0
+        lie = partial(self._lie, node, (*attempts.present, share_of(client) if is_shared else attempts.position[0]))
         for delay in (0, 1000, 10_000, 100_000):
             self._world.schedule(self._world.now + delay, lie)
-        attempts.exceed_limit(core, self._random.choice((2, 2, 4, 8)))
+        cost = self._random.choice((2, 2, 4, 8))
+        if is_shared:
+            attempts.exceed_share(core, client, cost)
+        else:
+            attempts.exceed_limit(core, cost)
 
     def _lie(self, victim: ReplicaNode, operation: tuple[int, bytes, int]) -> None:
         configuration = self._world.configuration_of(victim.address)
@@ -162,6 +177,7 @@ class StuckCalls:
         # Former members may have turned traitor, and may be the only ones that hold a certificate.
         records = (one for attempts in self._attempts.values() for one in attempts.stuck)
         for one in {one.operation: one for one in records if one.is_final}.values():
-            self._world.count("stuck operation dropped" if one.is_dropped else "stuck operation resumed")
+            what = "share" if is_share(one.position) else "operation"
+            self._world.count(f"stuck {what} {'dropped' if one.is_dropped else 'resumed'}")
             if one.is_dropped:
                 skipped[one.sequence_number] = merged(skipped.get(one.sequence_number, False), (one.position,))

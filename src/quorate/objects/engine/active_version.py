@@ -6,10 +6,11 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from quorate import features
+from quorate.contract.authority import Authority
 from quorate.contract.tracking import EVERYTHING
 from quorate.core.ports import Context
 from quorate.errors import NotReady
-from quorate.objects import penalties, timers
+from quorate.objects import timers
 from quorate.objects.calls import (
     Call,
 )
@@ -121,7 +122,7 @@ class ActiveVersion:
         self.kinds, self.served = kinds, None
         self.forget()
 
-    def call(self, call: Call, context: Context, rows: ChangedRows) -> str | None:
+    def call(self, call: Call, context: Context, rows: ChangedRows, authority: Authority) -> str | None:
         """Execute a service-level call: return the active code version, or activate another."""
         arguments = OF_SERVICE[call.method].read_arguments(call.arguments)
         if call.method == VERSION:
@@ -151,7 +152,7 @@ class ActiveVersion:
                 return None  # its approval still stands, but must not resume timers that crashed the replicas
             rows.put(CATALOGUE, write_catalogue(catalogue))
             timers.resume_all(rows)
-            penalties.lift(rows)
+            authority.lift_penalties()
         rows.put(VERSION_KEY, arguments[0])
         return None
 

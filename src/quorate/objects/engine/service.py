@@ -23,10 +23,10 @@ from quorate.contract.hooks import NoPositions, Positions
 from quorate.contract.nesting import call_nested
 from quorate.contract.tracking import Tracker, has_own_state
 from quorate.core.ports import Context
-from quorate.errors import CallAborted, ConfigurationError, KeyReused, NotReady, TooManyKeys
+from quorate.errors import ConfigurationError, KeyReused, NotReady, TooManyKeys
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
-from quorate.objects import outcomes, penalties, timers
+from quorate.objects import outcomes, timers
 from quorate.objects.calls import (
     WITH_TYPES,
     Call,
@@ -191,7 +191,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             for call in calls[has_types:]:
                 surroundings.call = call
                 if call.method in OF_SERVICE:
-                    value = encode(self.active.call(call, context, rows))
+                    value = encode(self.active.call(call, context, rows, self.authority))
                 elif execution is None:
                     value = format_2.run(self.active.kinds, call, context, rows)
                 else:
@@ -251,12 +251,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         is_answer = self.table.is_asked and not self.can_drop_calls
         if isinstance(error, NotReady) or (isinstance(error, MemoryError) and not is_answer):
             raise error
+        if isinstance(error, MemoryError):
+            self.positions.ask_for_restart("a read ran out of memory")
 
     def _begin_direct_calls(self, context: Context) -> Request | None:
         served = self.active.served
         if served is None or self.active.confirmed_format != context.state_format or context.is_disk_full:
             return None
-        return None if context.client in penalties.read(self.table) else begin_request(served, context, self)
+        return begin_request(served, context, self)
 
     def _raised_directly(self, error: Exception, context: Context) -> bytes | None:
         """Encode an exception raised on the native fast path. Return None to rerun the call in `Execution` if the
@@ -268,8 +270,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         """Encode the result of an operation whose call at *index* raised *error*."""
         self.raise_own_trouble(error)
-        is_suspended = state_format >= features.SUSPENDED_CALLS and isinstance(error, CallAborted)
-        self._may_succeed_later |= is_outdated(error) or is_suspended
+        self._may_succeed_later |= is_outdated(error)
         if is_outdated(error) and (surroundings := current_surroundings()) is not None:
             OUTPUT.write_traceback(surroundings, error)
         if not has_types:
@@ -325,17 +326,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         timers.time_set_back(rows, microseconds)
         self.write(rows)
 
-    def skip_operation(self, operation: bytes, context: Context) -> None:
-        """GUARD-4: count a dropped operation against its client."""
-        if (served := self.active.prepare(context)) is None:
-            return
-        titles = []
-        for target in targets_of(operation):
-            with suppress(LookupError):
-                titles.append(penalties.title_of(served.named(target.kind), target.method))
-        penalties.note_drop(rows := ChangedRows(self.table), context.client, titles, context.time)
-        self.write(rows)
-        self.active.forget()  # the native fast path has to ask again whom it serves
+    def methods_of(self, operation: bytes) -> list[str]:
+        """Name the methods that an operation calls, with JSON or not."""
+        return [f"{one.kind.rpartition(':')[2]}.{one.method}" for one in targets_of(operation)]
 
     @property
     def read_tracker(self) -> Tracker | None:

@@ -8,7 +8,7 @@ from quorate import features
 from quorate.contract.call_log import TIMER
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
-from quorate.objects import outcomes, penalties, timers
+from quorate.objects import outcomes, timers
 from quorate.objects.calls import encode_plain
 from quorate.objects.evolution import indexing
 from quorate.objects.execution import Execution
@@ -30,8 +30,6 @@ def next_deadline(table: Table[Any]) -> int | None:
     if GARBAGE in table or indexing.QUEUE in table or timers.needs_sweep(table):
         return 0
     due, expiry = timers.next_due(table), outcomes.next_expiry(table)
-    if penalties.ROW in table:
-        due = min(one for one in (due, penalties.next_due(table)) if one is not None)
     return due if expiry is None or (due is not None and due < expiry) else expiry
 
 
@@ -43,7 +41,6 @@ def tick(service: ObjectsService, context: Context) -> None:
     sweep(rows, _SWEPT_A_TICK)
     timers.sweep(rows)
     outcomes.expire(rows, context.time, _SWEPT_A_TICK)
-    penalties.expire(rows, context.time)
     service.write(rows)
     if indexing.QUEUE in service.table:
         call_nested(_index_some, service, served, context)

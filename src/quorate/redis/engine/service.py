@@ -298,6 +298,16 @@ class RedisService:
         self._looked_at = operation, decoded, commands
         return all(map(is_query, commands)) or not any(map(_may_write, commands))
 
+    def methods_of(self, operation: bytes) -> list[str]:
+        """Name scripts, so that a key whose scripts are dropped keeps its other commands."""
+        with suppress(MalformedMessage, CommandError):
+            if is_part(operation) and isinstance(part := decode_part(operation), Generous):
+                operation = part.operation
+            _, commands = self._take_apart(unwrap_restricted(operation, features.SUSPENDED_CALLS)[1])
+            if any(command[0].lower().startswith((b"eval", b"fcall")) for command in commands):
+                return ["scripts"]
+        return []
+
     def runs_on_full_disk(self, operation: bytes) -> bool:
         """Return True: on a full disk, commands are refused individually, as at `maxmemory`."""
         return True

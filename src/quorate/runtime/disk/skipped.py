@@ -17,7 +17,7 @@ from quorate.host.folder_sync import sync_folder
 from quorate.messages.skips import Skip, merged
 
 FILE: Final = "skipped"
-_LINE: Final = re.compile(r"([0-9a-f]{32}) ([0-9]{1,19}) ([0-9a-f]{64})((?: -?[0-9]{1,10})*)")
+_LINE: Final = re.compile(r"([0-9a-f]{32}) ([0-9]{1,19}) ([0-9a-f]{64})((?: -?[0-9]{1,15})*)")
 
 
 class Batch(NamedTuple):

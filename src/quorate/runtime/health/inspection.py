@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import platform
 from collections.abc import Callable, Iterator, Mapping
+from datetime import UTC, datetime
 from hashlib import sha256
 from itertools import islice
 from typing import Final, NamedTuple
@@ -28,7 +29,6 @@ from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Refused, Report
 from quorate.net.handshake import NO_HALF, Refusal, names_halves
 from quorate.net.links import Dialer
-from quorate.objects import penalties
 from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.durability import Found
 from quorate.runtime.divergence.recorder import Recorder
@@ -198,7 +198,6 @@ class Inspector:
             class_versions=_versions_of(service),
             class_version=_version_in_force(service, self._parts.replica),
             suspended_timers=service.suspended_timers()[:_NAMES_MAX],
-            suspended_calls=list(islice(_suspended_calls(service, self._parts.replica), _NAMES_MAX)),
         )
 
     def _with_clients(self, told: Report) -> Report:
@@ -208,6 +207,7 @@ class Inspector:
             full_clients=self._full_clients(),
             outdated_clients=self._outdated_clients(),
             busiest_clients=self._busiest_clients(),
+            suspended_calls=list(islice(_suspended_calls(self._parts.replica, self._parts.clock.wall()), _NAMES_MAX)),
             throttled_messages=self._throttle.held_messages,
         )
 
@@ -281,11 +281,12 @@ def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
     }
 
 
-def _suspended_calls(service: ObjectsService, replica: Replica) -> Iterator[str]:
-    for client, penalty in penalties.read(service.table).items():
-        if (grant := replica.core.tables.access.grant(client)) is not None:
-            for title, ends in penalty.suspended.items():
-                yield f"`{title}` is suspended for client {grant.name} until {penalties.show_end(service.table, ends)}"
+def _suspended_calls(replica: Replica, wall: int) -> Iterator[str]:
+    tables = replica.core.tables
+    for grant in filter(None, map(tables.access.grant, tables.penalties.rows)):
+        for name, ends in tables.penalties.suspensions(grant.public_key, max(tables.time, wall)).items():
+            until = datetime.fromtimestamp(ends // 1_000_000, UTC).isoformat()
+            yield f"client {grant.name} is suspended from {name} until {until}"
 
 
 def _versions_of(service: ObjectsService) -> list[str]:
