@@ -3,7 +3,7 @@
 import time
 
 from tools.machines import workload
-from tools.machines.control import ADMIN, ALL, REPLICAS, eventually, expect, machines, on, write
+from tools.machines.control import ADMIN, ALL, REPLICAS, Failure, eventually, expect, machines, on, write
 from tools.machines.manual import block, line
 
 DEPLOY, SECURITY = "operations/deploy", "operations/security"
@@ -95,11 +95,25 @@ def turn_on_tls() -> None:
 
 def upgrade_a_class() -> None:
     for n in ALL:
-        write(n, "bank.py", workload.NEW_BANK)
+        write(n, "bank.py", workload.NEW_BANK + workload.ENDLESS)
     for n in REPLICAS:
         on(n, block(DEPLOY, "quorate stage"))
     on(ADMIN, line("guide/migrations", "quorate upgrade").replace("bank-data", "shop"))
     workload.call_new_method()
+
+
+def drop_endless_calls() -> None:
+    """The replicas replace their own processes, so systemd restarts none of them."""
+    show = "systemctl show --property MainPID,NRestarts,ActiveState quorate-replica"
+    before = [on(n, show) for n in REPLICAS]
+    on(ADMIN, "quorate settings shop call_cpu_ms=2000")
+    for method in ("in_python", "in_c"):
+        said = on(ADMIN, f"quorate objects call shop Endless one {method} --timeout 200 2>&1", code=1)
+        if "dropped this call" not in said:
+            raise Failure(f"Endless.{method} was not dropped: {said}")
+    on(ADMIN, "quorate client resume shop && quorate settings shop call_cpu_ms=60000")
+    for n, shown in zip(REPLICAS, before, strict=True):
+        expect(n, show, shown)
 
 
 def recover_a_replica() -> None:
@@ -170,6 +184,7 @@ STEPS = (
     kill_all_machines,
     turn_on_tls,
     upgrade_a_class,
+    drop_endless_calls,
     recover_a_replica,
     replace_a_member_with_an_encrypted_key,
     restart_all_in_turn,

@@ -4,6 +4,17 @@ from tools.machines.control import ADMIN, HERE, eventually, on, start_service, w
 from tools.machines.manual import block
 
 BANK, NEW_BANK = block("tutorial", "class Account"), block("tutorial", "last_deposit")
+ENDLESS = """
+
+@quorate.replicated
+class Endless:
+    def in_python(self) -> None:
+        while True:
+            pass
+
+    def in_c(self) -> int:
+        return sum(range(10**15))
+"""
 PYTHON = "/opt/quorate/bin/python"
 
 
