@@ -149,7 +149,8 @@ def test_a_plan_is_printed_and_the_same_again() -> None:
     assert first.stdout == second.stdout
     assert first.stdout.startswith("seed 7, 7 replicas")
     assert "kill-all for" in first.stdout
-    assert all(f"{kind}: " in first.stdout for kind in set(ChangeKind) - {ChangeKind.UPGRADE})
+    assert all(f"{kind}: " in first.stdout for kind in set(ChangeKind) - {ChangeKind.UPGRADE, ChangeKind.ENDLESS_CALL})
+    assert "endless-call  (" in first.stdout
     assert "restore from the folders" in first.stdout
 
 
