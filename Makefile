@@ -94,6 +94,17 @@ ifeq ($(ARGS),)
 	$(call on_python,$(NEWEST_PYTHON),$(ALL_OBJECTS))
 endif
 
+.PHONY: test-other-pythons audit
+test-other-pythons: $(FOR_TESTS) native-checked  ## Classes, rules and the client on the versions of Python that CI leaves out.
+	$(call on_python,3.12,$(ALL_OBJECTS))
+	$(call on_python,3.14,$(ALL_OBJECTS))
+
+# pip-audit has its own environment, so that it changes none of the versions that tests run with.
+audit: | $(BIN)/python  ## Look up known vulnerabilities of the Python packages in requirements.lock.
+	@$(BIN)/python -m venv $(VENV)/audit
+	@$(VENV)/audit/bin/pip install --quiet --disable-pip-version-check --upgrade pip-audit
+	$(VENV)/audit/bin/pip-audit --strict --disable-pip --no-deps --requirement requirements.lock $(ARGS)
+
 lint: $(FOR_TESTS)  ## Lint, format and types of Python and Rust, and the rules of architecture and manual.
 	@$(call with_native,$(PROFILE)) $(PYTEST) -m 'not long and not processes' tests/repository
 

@@ -34,7 +34,8 @@ if ! [[ $own/.installed -nt requirements.lock && $own/.installed -nt pyproject.t
   # Only Redis scripts need lupa. The newest Python may lack a wheel of it, and it takes minutes to compile.
   needed=$("$python" -c 'import tomllib; print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"])')
   pip=("$own/bin/python" -m pip install --quiet --disable-pip-version-check)
-  "${pip[@]}" $(tr ' ' '\n' <<<"$needed" | grep -v '^lupa') pytest pytest-timeout hypothesis redis
+  "${pip[@]}" $(tr ' ' '\n' <<<"$needed" | grep -v '^lupa') pytest pytest-timeout hypothesis redis \
+    pydantic attrs freezegun time-machine
   [ -z "${LOWEST:-}" ] || PIP_CONSTRAINT= "${pip[@]}" --only-binary :all: ${needed//>=/==}
   "${pip[@]}" --no-deps --editable .
   touch "$own/.installed"

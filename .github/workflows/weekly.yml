@@ -13,7 +13,19 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-long, rolling-upgrade, http-clients, redis-py, applications, mount-pjdfstest, mount-fsx]
+        target:
+          - test-long
+          - test-other-pythons
+          - rolling-upgrade
+          - campaign
+          - chaos
+          - fuzz
+          - audit
+          - http-clients
+          - redis-py
+          - applications
+          - mount-pjdfstest
+          - mount-fsx
     runs-on: ubuntu-24.04
     # As root on Debian, make installs what the tests need. They mount file systems and create network namespaces.
     container:
