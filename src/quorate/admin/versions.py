@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager, suppress
 from difflib import unified_diff
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -136,31 +136,53 @@ async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeo
         raise RequestFailed(f"nothing was changed: {found[0]}")
     if not isinstance(answer, Returned):
         return None
-    return plan_upgrade(read_catalogue(answer.values[0]), kinds, version, state_format)
+    plan = plan_upgrade(read_catalogue(answer.values[0]), kinds, version, state_format)
+    if plan.unreadable:
+        raise RequestFailed(f"nothing was changed: {'; '.join(plan.unreadable)}")
+    return plan
 
 
-async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
-    """Upgrade the cluster to the module's version on disk, provided that enough replicas have it."""
+async def switch(
+    client: AsyncClient, module: str, timeout: float, show: Callable[[Plan], bool] = lambda _: False
+) -> Switched:
+    """Upgrade the cluster to the module's version on disk, provided that enough replicas have it.
+
+    *show* gets the plan before anything is approved. It may raise, and returns whether it has waited for an answer.
+    """
     kinds = _classes_on_disk(client, module)  # a version that cannot be used would stop all replicas
     version, plan = staged_version(module), Plan(warnings=unsorted_sets(kinds))
+    async with _within(timeout):
+        if (running := await running_version(client)) == version:
+            standing = await standing_of(client, timeout / 2)
+            if pending := await pending_version(client, standing):
+                await client.access.permit_version(version)  # revokes the other version's approval
+            if (standing.report.state_format or 0) >= features.VERSION_FORMAT:
+                plan = await _plan(client, kinds, version, timeout) or plan
+            return Switched(module, version, is_new=False, taken_back=pending or None, plan=plan)
+        left_out = await refuse_unless_staged(client, version, timeout / 2)
+        plan = await _plan(client, kinds, version, timeout) or plan
+    has_waited = show(plan := plan._replace(warnings=[*plan.warnings, *left_out]))
+    async with _within(timeout):
+        if has_waited:
+            await refuse_unless_staged(client, version, timeout / 2)
+            if await running_version(client) not in (running, version):
+                raise RequestFailed("nothing was changed: another version is in force by now; repeat the command")
+        with suppress(PermissionDenied):  # the service says why, or the state's format knows no approvals
+            await client.access.permit_version(version)
+        await carry_out(client, version)
+    return Switched(module, version, is_new=True, plan=plan)
+
+
+@asynccontextmanager
+async def _within(timeout: float) -> AsyncIterator[None]:
     try:
         async with asyncio.timeout(timeout):
-            if await _ask(client, VERSION) == version:
-                if pending := await pending_version(client, await standing_of(client, timeout / 2)):
-                    await client.access.permit_version(version)  # revokes the other version's approval
-                return Switched(module, version, is_new=False, taken_back=pending or None, plan=plan)
-            left_out = await refuse_unless_staged(client, version, timeout / 2)
-            plan = await _plan(client, kinds, version, timeout) or plan
-            plan = plan._replace(warnings=[*plan.warnings, *left_out])
-            with suppress(PermissionDenied):  # the service says why, or the state's format knows no approvals
-                await client.access.permit_version(version)
-            await carry_out(client, version)
+            yield
     except TimeoutError:
         raise RequestTimeout(
             f"no quorum of replicas answered within {timeout:g} seconds; repeating the command does no "
             "harm, and tells which version is in force"
         ) from None
-    return Switched(module, version, is_new=True, plan=plan)
 
 
 async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float) -> list[str]:

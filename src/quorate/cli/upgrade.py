@@ -11,6 +11,7 @@ from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.standing import in_time
 from quorate.admin.versions import Switched, difference, preview, switch
+from quorate.backup.classes import has_versions
 from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
@@ -18,6 +19,7 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.options import Seconds, json_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.terminal import Terminal
 from quorate.errors import ConfigurationError, RequestFailed, RequestTimeout
 from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.diagnosis import who_lacks_format
@@ -33,17 +35,20 @@ from quorate.wording import printable
 @click.argument("module", required=False)
 @click.option("--dry-run", is_flag=True, help="Print what the new version of MODULE would change, and change nothing.")
 @click.option("--diff", is_flag=True, help="Like --dry-run, and also print the difference in source.")
+@click.option("--yes", is_flag=True, help="Do not ask if a field seems renamed, as when there is no terminal.")
 @click.option("--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the replicas.")
 @json_option
 @passphrase_option
-def upgrade(directory: Path, module: str | None, dry_run: bool, diff: bool, timeout: float, as_json: bool) -> None:
+def upgrade(
+    directory: Path, module: str | None, dry_run: bool, diff: bool, yes: bool, timeout: float, as_json: bool
+) -> None:
     """Switch a running cluster to a new version of its replicated classes, or to the newest format of its state.
 
     DIRECTORY is the cluster's folder, or an administrator's.
 
     With MODULE, all replicas change at the same sequence number to the version of MODULE that is in the current folder.
-    Run `quorate stage` on every replica's machine first. The command prints which fields change and which migrations
-    will run, and warns of likely mistakes.
+    Run `quorate stage` on every replica's machine first. Before the switch, the command prints which fields change,
+    also in records, and which migrations will run. It warns of likely mistakes, and asks if values may be lost.
 
     Without MODULE, all replicas switch to the newest state format, which ends a rolling upgrade. First restart the
     replicas with the new version of Quorate, one at a time. There is no downgrade: from then on an older version cannot
@@ -61,12 +66,12 @@ def upgrade(directory: Path, module: str | None, dry_run: bool, diff: bool, time
     nearly full, the client is not an administrator, or the request timed out; 2 DIRECTORY is not a client's folder, or
     there is no such MODULE; 5 the change awaits approvals.
     """
-    load_requester(directory, ask_passphrase)
+    _, configuration = load_requester(directory, ask_passphrase)
     if module is not None:
         if dry_run or diff:
             _preview(directory, module, timeout, as_json, diff)
         else:
-            _switch(directory, module, timeout, as_json)
+            _switch(directory, module, timeout, as_json, yes)
         return
     if dry_run or diff:
         raise ConfigurationError("--dry-run is for a version of classes: name MODULE")
@@ -77,6 +82,8 @@ def upgrade(directory: Path, module: str | None, dry_run: bool, diff: bool, time
         say(f"the state has format {STATE_FORMAT} already: there is nothing to do. To upgrade classes, name MODULE")
     else:
         say(f"the state has format {STATE_FORMAT} since sequence number {number}")
+        if has_versions(configuration.service):
+            say("classes get its rules with their next version: change them, and upgrade with MODULE")
 
 
 def _preview(directory: Path, module: str, timeout: float, as_json: bool, shows_source: bool) -> None:
@@ -98,29 +105,34 @@ def _preview(directory: Path, module: str, timeout: float, as_json: bool, shows_
         say("dry run: nothing was changed" if plan.changes else "no field would change, and no migration would run")
 
 
-def _print_plan(plan: Plan) -> None:
+def _print_plan(plan: Plan, as_json: bool = False) -> None:
     for change in plan.changes:
-        say(printable(change))
+        click.echo(printable(change), err=as_json)
     for warning in plan.warnings:
         click.echo(printable(f"warning: {warning}"), err=True)
 
 
-def _switch(directory: Path, module: str, timeout: float, as_json: bool) -> None:
+def _switch(directory: Path, module: str, timeout: float, as_json: bool, yes: bool) -> None:
+    def show(plan: Plan) -> bool:
+        _print_plan(plan, as_json)
+        return plan.may_lose_values and Terminal(as_json, yes).confirm("Upgrade without that migration?")
+
     async def run() -> Switched:
         async with connect(directory, timeout) as client:
-            return await switch(client, module, timeout)
+            return await switch(client, module, timeout, show)
 
     switched = asyncio.run(run())
     if as_json:
         fields = {name: value for name, value in switched._asdict().items() if value is not None and name != "plan"}
         print_json(fields | {"changes": switched.plan.changes, "warnings": switched.plan.warnings})
     elif switched.is_new:
-        _print_plan(switched.plan)
         say(f"all replicas use version {switched.version} of {module} now")
     elif switched.taken_back:
         say(f"the approval of version {switched.taken_back} is taken back; version {switched.version} stays in force")
     else:
-        say(f"version {switched.version} of {module} is already active: there is nothing to do")
+        _print_plan(switched.plan)
+        outlook = "" if switched.plan.warnings else ": there is nothing to do"
+        say(f"version {switched.version} of {module} is already active{outlook}")
 
 
 async def _upgrade(directory: Path, timeout: float) -> int | None:

@@ -162,8 +162,7 @@ def _methods(served: Served, stored: StoredClass, state_format: int) -> dict[str
     methods = {name: method for name, method in stored.kind.methods.items() if name not in shortcuts}
     if state_format < features.JSON_CALLS:
         return methods
-    in_json = partial(JsonMethod, hides_excluded=served.hides_excluded)
-    return methods | {name + JSON_SUFFIX: in_json(method) for name, method in methods.items()}
+    return methods | {name + JSON_SUFFIX: JsonMethod(method, served) for name, method in methods.items()}
 
 
 def is_exempt(served: Served, calls: Sequence[Call], state_format: int) -> bool:
@@ -204,7 +203,7 @@ def _plan(served: Served, stored: StoredClass, method: Method, state_format: int
         function=partial(as_one_call, function) if kind.containers else function,  # an entry may be outdated
         write_result=partial(method.write_result, write=served.write_for_any_client)
         if stored.is_neutral
-        else partial(_write_result, method, result),
+        else partial(_write_result, method, result, served.without_lost_fields(result.write_any)),
         only_reads=method.only_reads,
         row_work=0 if is_free else ROW_WORK,
         rewrite_work=0 if is_free or method.only_reads or state_format >= features.NET_CHANGES else ROW_WORK,
@@ -228,8 +227,8 @@ def _read_arguments(stored: StoredClass, method: Method, typed: TypedCodec, stat
     return None if stored.is_lenient else read_arguments(stored, method, Raw(written), state_format)[0]
 
 
-def _write_result(method: Method, typed: TypedCodec, result: Any) -> bytes:
-    return typed.write(result) or method.write_result(result, typed.write_any)
+def _write_result(method: Method, typed: TypedCodec, write: Callable[[Any], bytes], result: Any) -> bytes:
+    return typed.write(result) or method.write_result(result, write)
 
 
 def _read_fields(stored: StoredClass, only_reads: bool, written: bytes) -> Any:

@@ -26,7 +26,7 @@ from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
 from quorate.objects.deliveries import GIVE_BACK, Delivering
 from quorate.objects.descriptors import unreadable
 from quorate.objects.evolution import indexing
-from quorate.objects.evolution.migrations import ONLY_IN_METHODS, write_catalogue
+from quorate.objects.evolution.migrations import ONLY_IN_METHODS
 from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.evolution.upgrade import migrate
 from quorate.objects.format_2.classes import in_format_2
@@ -36,6 +36,7 @@ from quorate.objects.inspection import (
     READ_CATALOGUE,
     SCHEMAS,
     SHOW,
+    describe_catalogue,
     describe_served,
     list_classes,
     show_object,
@@ -129,7 +130,7 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
             return stored, GIVE_BACK
         name, wanted = stored.kind.name, call.method
         if state_format >= features.JSON_CALLS and (wanted := wanted.removesuffix(JSON_SUFFIX)) in stored.kind.methods:
-            return stored, JsonMethod(stored.kind.methods[wanted], hides_excluded=served.hides_excluded)
+            return stored, JsonMethod(stored.kind.methods[wanted], served)
         raise LookupError(f"{name} has no method {wanted} at the replicas: is their file an older one?")
     return stored, method
 
@@ -213,7 +214,7 @@ class Execution:
         if method is SCHEMAS:
             return codec.write(describe_served(self._served, self._context.state_format))
         if method is READ_CATALOGUE:
-            return write_catalogue(self._served.catalogue)
+            return describe_catalogue(self._served, self._context.state_format)
         self._refuse_unless_open(stored, method, call)
         self._tickets = {}
         arguments, result = stored.codecs_of(method) if has_types else NO_CODECS
@@ -222,6 +223,8 @@ class Execution:
             bound, ticket = read_arguments(stored, method, call.arguments, state_format, has_types=has_types)
             self._tickets[stored.key_of(call.name)] = ticket
         write: Callable[[Any], bytes] = result.write_any if has_types else calls.encode
+        if has_types and method is not SHOW:
+            write = self._served.without_lost_fields(write)
         if call.method in EVERY or method is SHOW:
             return write(self._call_of_every_class(stored, call, bound, has_types))
         if stored.is_neutral and has_types:

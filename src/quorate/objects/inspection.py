@@ -5,6 +5,7 @@ Objects are read as they are stored. No code of the user's runs, so one whose mi
 
 from __future__ import annotations
 
+from copy import deepcopy
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
@@ -14,6 +15,8 @@ from quorate.objects import timers
 from quorate.objects.classes import Kind, reads
 from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Contents
+from quorate.objects.evolution.migrations import write_catalogue
+from quorate.objects.evolution.sketches import sketch_of
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
 from quorate.objects.rows import Rows
@@ -77,6 +80,16 @@ def list_classes(served: Served, rows: Rows, context: Context) -> list[dict[str,
 
 def _parameters_of(stored: StoredClass) -> dict[str, list[str]]:
     return {name: list(method.types) for name, method in sorted(stored.kind.methods.items()) if name[0] != "_"}
+
+
+def describe_catalogue(served: Served, state_format: int) -> bytes:
+    """Encode the catalogue for the plan of an upgrade. Its stored sketches also have the fields that records lost in
+    earlier versions, which the plan would report again."""
+    catalogue = deepcopy(served.catalogue)
+    for stored in served.classes.values() if state_format >= features.EXACT_SKETCHES else ():
+        for name, declared in () if stored.kind.is_built_in else stored.kind.types.items():
+            catalogue.classes[stored.name].annotations[name][-1].sketch = sketch_of(declared, stored.kind.classes)
+    return write_catalogue(catalogue)
 
 
 def describe_served(served: Served, state_format: int) -> dict[str, Any]:

@@ -16,6 +16,7 @@ from quorate.contract.nesting import call_nested
 from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, encode_plain
 from quorate.objects.exceptions import HIDES_EXCLUDED, ORIGIN
 from quorate.objects.methods import Method
+from quorate.objects.served import Served
 from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
@@ -37,9 +38,9 @@ _PLAIN: Final = (int, str, bool, type(None))
 class JsonMethod(Method):
     """A method that takes and returns JSON. Its exceptions carry their `ORIGIN`: arguments, method or read-only."""
 
-    def __init__(self, method: Method, *, hides_excluded: bool) -> None:
+    def __init__(self, method: Method, served: Served) -> None:
         vars(self).update(vars(method))
-        self._hides_excluded = hides_excluded
+        self._hides_excluded, self._without_lost_fields = served.hides_excluded, served.without_lost_fields
 
     def read_json(self, written: msgspec.Raw, scope: Scope, *, is_strict: bool) -> dict[str, Any]:
         """Decode, convert and check the arguments."""
@@ -118,7 +119,8 @@ class JsonMethod(Method):
     def _to_json(self, result: Any) -> Any:
         if type(result) not in codec.ATOMS:
             scope = ExcludingScope() if self._hides_excluded else None
-            result = codec.read(self.write_result(result, partial(codec.write, scope=scope)), scope or NO_CLASSES)
+            write = self._without_lost_fields(partial(codec.write, scope=scope))
+            result = codec.read(self.write_result(result, write), scope or NO_CLASSES)
         return as_json_value(result, self.returns, may_abridge=False, hides_excluded=self._hides_excluded)
 
 

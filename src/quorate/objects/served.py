@@ -20,6 +20,7 @@ from quorate.objects.stored import StoredClass
 from quorate.objects.surroundings import LOCAL_VALUES
 from quorate.objects.values import codec
 from quorate.objects.values.instances import layout_of
+from quorate.objects.values.renamed_fields import LostFields
 from quorate.objects.values.scopes import MarkingScope, Renamed, Scope
 
 
@@ -151,6 +152,29 @@ class Served:
         ambiguous."""
         written = codec.write(value)
         return codec.write(codec.read(written, self._marking)) if self._marking.is_needed else written
+
+    def without_lost_fields(self, write: Callable[[Any], bytes]) -> Callable[[Any], bytes]:
+        """Wrap an encoder of results, so that it leaves out the fields that records have lost but still store."""
+        if not (lost := self._lost_fields).names:
+            return write
+        names = {codec.write(name) for each in lost.names.values() for name in each}
+
+        def write_without(value: Any) -> bytes:
+            written = write(value)
+            return codec.write(codec.read(written, lost)) if any(name in written for name in names) else written
+
+        return write_without
+
+    @cached_property
+    def _lost_fields(self) -> LostFields:
+        former = []
+        histories = self.catalogue.classes.values() if self.catalogue.version_format >= features.DROPPED_FIELDS else ()
+        for one in (one for history in histories for each in history.annotations.values() for one in each):
+            for title, fields in one.sketch.records.items():
+                module, _, name = title.rpartition(":")
+                if (layout := self.scope.find(name, module)) is not None:
+                    former.append((layout, fields))
+        return LostFields(former)
 
     def of_class(self, cls: type) -> StoredClass:
         """Look up a served class by its Python type. Raises LookupError."""

@@ -6,8 +6,8 @@ without a new state format.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
 
 from quorate import features
 from quorate.objects.classes import Kind
@@ -15,8 +15,16 @@ from quorate.objects.evolution.fingerprints import name_of_migration
 from quorate.objects.evolution.losses import hidden_by_properties
 from quorate.objects.evolution.migrations import Catalogue, History, likely_mistakes, updated
 from quorate.objects.evolution.near_misses import misplaced
+from quorate.objects.evolution.record_changes import RecordChange, record_changes
 from quorate.objects.values.hints import classes_of
 from quorate.objects.values.records import excluded_fields
+from quorate.objects.values.scopes import Renamed
+
+_OLD_RULES: Final = (
+    "version {version} keeps the rules of the state format in which it was activated. For those of format "
+    "{state_format}, such as enforced checks and `exclude=True`, make a new version: change the source, if only by a "
+    "comment, and run `quorate stage` and `quorate upgrade` with MODULE"
+)
 
 
 class Plan(NamedTuple):
@@ -28,6 +36,10 @@ class Plan(NamedTuple):
     """Reasons why replicas will refuse the upgrade. They may find more, as they also check stored objects and
     timers.
     """
+    unreadable: Sequence[str] = ()
+    """Stored records that the version could not read. The commands refuse it, like a class's field without default."""
+    may_lose_values: bool = False
+    """Whether one of the warnings is about a field that seems renamed without a migration."""
 
 
 def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, state_format: int) -> Plan:
@@ -36,15 +48,27 @@ def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, sta
     own = {after.name_of(kind): kind for kind in kinds.values() if not kind.is_built_in}
     in_force = [name for name, one in before.classes.items() if one.declared and one.declared.version == before.version]
     changes = [f"{name}: class removed" for name in in_force if name not in own]
-    warnings = misplaced(list(own.values()))
+    warnings, losses, unreadable = misplaced(list(own.values())), list[str](), list[str]()
     for name, kind in own.items():
         if name not in in_force:
             changes.append(f"{name}: class added")
         if (history := before.classes.get(name)) is not None:
-            changes += (f"{name}.{change}" for change in _changes(kind, history, after.classes[name]))
+            comparison = _Comparison(name, kind, history, after.classes[name], after.renamed)
+            changes += comparison.changes()
+            losses += comparison.losses()
+            unreadable += comparison.unreadable()
             warnings += likely_mistakes(history, kind)
             if history.declared is not None and after.classes[name].level <= history.level:
                 warnings += hidden_by_properties(name, history.declared.fields, kind)
+    changes += _new_rules(before, after, own.values())
+    if version == before.version and before.version_format < features.VERSION_FORMAT <= state_format:
+        warnings.append(_OLD_RULES.format(version=version, state_format=state_format))
+    return Plan(changes, warnings + losses + unsorted_sets(kinds), objections, unreadable, bool(losses))
+
+
+def _new_rules(before: Catalogue, after: Catalogue, kinds: Iterable[Kind]) -> list[str]:
+    """Describe the rules of a newer state format that begin with this version."""
+    changes = []
     if after.is_portable and not before.is_portable:
         changes.append("methods run in UTC and the C locale from this version on")
     if after.has_agreed_values and not before.has_agreed_values:
@@ -52,12 +76,12 @@ def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, sta
     elif before.version_format < features.SEPARATE_DRAWS <= after.version_format:
         changes.append("`random` no longer shares its numbers with `quorate.random()` from this version on")
     is_hiding_new = before.version_format < features.EXCLUDED_FIELDS <= after.version_format
-    types = (method.returns for kind in own.values() for method in kind.methods.values())
+    types = (method.returns for kind in kinds for method in kind.methods.values())
     for cls in sorted(set(classes_of(types)), key=lambda cls: cls.__name__) if is_hiding_new else ():
         changes += (
             f"{cls.__name__}.{name}: no longer sent as JSON (exclude=True)" for name in sorted(excluded_fields(cls))
         )
-    return Plan(changes, warnings + unsorted_sets(kinds), objections)
+    return changes
 
 
 def unsorted_sets(kinds: Mapping[str, Kind]) -> list[str]:
@@ -65,15 +89,65 @@ def unsorted_sets(kinds: Mapping[str, Kind]) -> list[str]:
     return sorted({text for kind in kinds.values() for text in (kind.unsorted_loop, kind.unsorted_dump()) if text})
 
 
-def _changes(kind: Kind, before: History, after: History) -> Iterator[str]:
-    old, new = ({} if one.declared is None else one.declared.fields for one in (before, after))
-    yield from (f"{name}: field removed" for name in old if name not in new)
-    for name, stamp in new.items():
-        if stamp != old.get(name):
-            yield f"{name}: field {'changed' if name in old else 'added'} ({kind.types[name].name})"
-    for one in after.migrations[before.level : after.level]:
-        if not one.is_abandoned:
-            each = "entry" if one.target else "object"
-            yield f'{name_of_migration(one.target)}: migration "{one.name}" will run when each {each} is next used'
-    for one in before.migrations[after.level : before.level]:
-        yield f'{name_of_migration(one.target)}: migration "{one.name}" is withdrawn, and migrated data is rejected'
+class _Comparison:
+    """Compares a class's fields, and the records in them, with those of the version in force."""
+
+    def __init__(self, title: str, kind: Kind, before: History, after: History, renamed: Renamed) -> None:
+        self._title, self._kind = title, kind
+        self._old, self._new = ({} if one.declared is None else one.declared.fields for one in (before, after))
+        self._running = [one for one in after.migrations[before.level : after.level] if not one.is_abandoned]
+        self._withdrawn = before.migrations[after.level : before.level]
+        self._records: dict[str, list[RecordChange]] = {
+            name: list(record_changes(kind, name, before.annotations[name][-1].sketch, renamed))
+            for name, stamp in self._new.items()
+            if self._old.get(name, stamp) != stamp
+        }
+
+    def changes(self) -> Iterator[str]:
+        yield from (f"{self._title}.{name}: field removed" for name in self._old if name not in self._new)
+        for name, stamp in self._new.items():
+            if stamp != self._old.get(name):
+                change = "changed" if name in self._old else "added"
+                yield f"{self._title}.{name}: field {change} ({self._kind.types[name].name})"
+                yield from (f"  {line}" for one in self._records.get(name, ()) for line in one.lines())
+        for one in self._running:
+            each, method = "entry" if one.target else "object", f"{self._title}.{name_of_migration(one.target)}"
+            yield f'{method}: migration "{one.name}" will run when each {each} is next used'
+        for one in self._withdrawn:
+            method = f"{self._title}.{name_of_migration(one.target)}"
+            yield f'{method}: migration "{one.name}" is withdrawn, and migrated data is rejected'
+
+    def losses(self) -> Iterator[str]:
+        """Report fields that seem renamed, and that no migration sets."""
+        removed = [name for name in self._old if name not in self._new]
+        added = [name for name in self._new if name not in self._old]
+        if removed and added and not self._is_migrated(""):
+            yield _renaming(self._title, removed, added, "")
+        for name, changes in self._records.items():
+            target = self._target_of(name)
+            for one in () if self._is_migrated(target) else changes:
+                if one.removed and one.added:
+                    yield _renaming(f"{one.record.name} in {self._title}.{name}", one.removed, one.added, target)
+
+    def unreadable(self) -> Iterator[str]:
+        """Report stored records that would not fit. `upgrade` counts for a container too, as it may refill that."""
+        for name, changes in self._records.items():
+            if not (self._is_migrated(target := self._target_of(name)) or self._is_migrated("")):
+                problem = f"the stored values of {self._title}.{name} could not be read"
+                for misfit in (misfit for one in changes for misfit in one.misfits()):
+                    yield f"{problem}, as {misfit}, or write the migration `{name_of_migration(target)}`"
+
+    def _target_of(self, field: str) -> str:
+        return field if field in self._kind.containers else ""
+
+    def _is_migrated(self, target: str) -> bool:
+        """A rollback counts too: it returns to the fields that the values which were not migrated still have."""
+        return any(one.target == target for one in (*self._running, *self._withdrawn))
+
+
+def _renaming(title: str, removed: list[str], added: list[str], target: str) -> str:
+    old, new = (", ".join(f"`{name}`" for name in names) for names in (removed, added))
+    return (
+        f"{title} loses {old} and gains {new}. If that is a renaming, the stored values are replaced by the default: "
+        f"copy them in the migration `{name_of_migration(target)}`"
+    )

@@ -67,16 +67,22 @@ class Sketch(msgspec.Struct, array_like=True):
 
 def sketch_of(declared: Type, known: Sequence[type]) -> Sketch:
     """Return an annotation's structural description, including record subclasses among *known*."""
-    found: dict[type, dict[str, Node]] = {}
+    records = records_in(declared, known).items()
+    return Sketch(_node_of(declared), {name: {k: _node_of(v) for k, v in one.fields.items()} for name, one in records})
+
+
+def records_in(declared: Type, known: Sequence[type]) -> dict[str, Record]:
+    """Return the records in an annotation and their subclasses among *known*, by their names in a `Sketch`."""
+    found: dict[type, Record] = {}
     waiting = list(classes_of([declared]))
     while waiting:
         cls = waiting.pop()
         if cls not in found and (record := _record_if_any(cls)) is not None:
-            found[cls] = {name: _node_of(field) for name, field in record.fields.items()}
+            found[cls] = record
             waiting += [*classes_of([record]), *(one for one in known if cls in one.__mro__)]
     names = [cls.__qualname__ for cls in found]
     records = {_full_name(cls) if names.count(cls.__qualname__) > 1 else cls.__qualname__: found[cls] for cls in found}
-    return Sketch(_node_of(declared), dict(sorted(records.items())))
+    return dict(sorted(records.items()))
 
 
 def like_default(declared: Type, value: Any, adapted: Any, make_default: Callable[[], Any] | None) -> Any:

@@ -1,0 +1,74 @@
+"""Everyone who approves a version sees its plan first."""
+
+import os
+import pty
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from support.clusters import create_for_up, run_quorate
+
+pytestmark = pytest.mark.processes
+
+SOURCE = """
+import dataclasses, quorate
+
+@dataclasses.dataclass
+class Certificate:
+    revoked: bool = False
+
+@quorate.replicated
+class Registry:
+    certificates: quorate.Map[str, Certificate] = quorate.Map()
+
+    def revoke(self, name: str) -> None:
+        self.certificates[name] = Certificate(True)
+"""
+
+
+def quorate(*words, code=0):
+    done = run_quorate(*words, "--timeout", "60")
+    assert done.returncode == code, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def declined(*words):
+    keyboard, terminal = pty.openpty()
+    os.write(keyboard, b"n\n")
+    try:
+        command = [sys.executable, "-m", "quorate", *words, "--timeout", "60"]
+        return subprocess.run(command, stdin=terminal, capture_output=True, text=True, timeout=120, check=False)
+    finally:
+        os.close(keyboard)
+        os.close(terminal)
+
+
+def test_the_plan_comes_before_each_approval(start_cluster, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (module := Path("registry.py")).write_text(SOURCE)
+    create_for_up(tmp_path / "data", ("--service", "registry", "--replicas", "1"))
+    for file in Path("data").rglob("cluster.toml"):
+        file.write_text(re.sub(r"\nstate_format = \d+", "\nstate_format = 5", file.read_text()))
+    start_cluster(directory=tmp_path / "data", with_redis=False).wait_until_up()
+    quorate("objects", "call", "data", "Registry", "r", "revoke", "a")
+    assert "nothing to do" in quorate("upgrade", "data", "registry")
+    assert "with their next version" in quorate("upgrade", "data")
+    assert "if only by a comment" in quorate("upgrade", "data", "registry")
+    module.write_text(SOURCE + "# a comment\n")
+    assert "from this version on" in quorate("upgrade", "data", "registry")
+    assert "nothing to do" in quorate("upgrade", "data", "registry")
+
+    quorate("client", "add", "data", "second", "--out", "second", "--admin")
+    quorate("proposal", "require", "data", "2")
+    module.write_text(SOURCE.replace("    revoked", "    issuer: str\n    revoked"))
+    assert "lack `Certificate.issuer`" in quorate("upgrade", "data", "registry", code=1)
+    module.write_text(SOURCE.replace("revoked", "is_revoked"))
+    asked = declined("upgrade", "data", "registry")
+    assert (asked.returncode, "[y/N]" in asked.stderr) == (1, True), asked.stderr
+    assert "open proposals: 0" in quorate("proposal", "list", "data")
+    for said in (quorate("upgrade", "data", "registry", code=5), quorate("proposal", "approve", "second", "1")):
+        assert "Certificate.revoked: field removed" in said
+        assert "loses `revoked` and gains `is_revoked`" in said
