@@ -20,31 +20,35 @@ from contextlib import contextmanager
 from copy import copy
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
-from types import ModuleType, TracebackType
+from types import ModuleType
 from typing import Any, Final, Generic, Self, TypeVar, get_origin, overload
 
 from quorate import batteries
+from quorate.auth.fingerprint import fingerprint
+from quorate.auth.keys import SEED_BYTES, KeyPair
+from quorate.client import receipted
+from quorate.client.aio import INSPECT_SECONDS
 from quorate.client.request_sizes import check_operation
-from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, checked, seconds_left
+from quorate.client.sync import Client
+from quorate.client.timeouts import INVOKE_SECONDS, checked, seconds_left
 from quorate.config import ClusterConfiguration, Settings
 from quorate.contract.authority import Authority
 from quorate.core.execution import limit_result
 from quorate.core.ports import Context
-from quorate.errors import OperationFailed, RequestFailed, WatchTimeout
+from quorate.errors import OperationFailed, RequestFailed, RequestRefused, WatchTimeout
 from quorate.messages.access import STATE_FORMAT, Grant
+from quorate.messages.codec import encode
 from quorate.messages.members import Member
-from quorate.objects.classes import NAMES, kind_of, kinds_in
+from quorate.messages.protocol import Request
+from quorate.objects.classes import kind_of, kinds_in
 from quorate.objects.code.agreed_values import PATCHES
 from quorate.objects.code.environment import environment
 from quorate.objects.engine.service import ObjectsService, service_of
 from quorate.objects.inspection import PAGE_DEFAULT, SHOW
+from quorate.objects.methods import finish
 from quorate.objects.opened import (
     Pending,
-    call_of_all,
     call_on,
-    deletion,
-    open_object,
-    perform,
     refuses_types,
     results_of,
     watched_call,
@@ -52,6 +56,7 @@ from quorate.objects.opened import (
 )
 from quorate.objects.tracebacks import LocalAnswer
 from quorate.objects.values.forms import FORMS
+from quorate.proofs.receipt import Claim, Receipt, Signed, digests_of, statement
 from quorate.services.double_execution import Step, find_differences
 from quorate.services.loading import with_settings
 
@@ -70,6 +75,7 @@ _REPLAYED_MAX: Final = 2000
 _SECOND: Final = 1_000_000
 _POLLED_MAX: Final = 100 * 366 * 86_400 * _SECOND
 """Simulated time (100 years) after which an unchanged, time-dependent result is no longer polled."""
+_KEYS: Final = [KeyPair(bytes([number]) * SEED_BYTES) for number in range(4)]
 _TURNS: Final = 100
 """Event loop iterations given to other tasks before a waiting task advances the clock."""
 
@@ -141,8 +147,8 @@ class _Replica:
     """The state and clock shared by all clients of a `LocalCluster`."""
 
     def __init__(self, time: int, seed: int, settings: Settings) -> None:
-        members = tuple(Member("localhost", number, f"{number:064x}") for number in range(1, 5))
-        self._configuration: Final = ClusterConfiguration("0" * 32, "0" * 32, "objects", members, (), settings)
+        members = tuple(Member("localhost", port, key.public_key.hex()) for port, key in enumerate(_KEYS, 1))
+        self.configuration: Final = ClusterConfiguration("0" * 32, "0" * 32, "objects", members, (), settings)
         self.service: Final = _Service()
         self.grants: Final[dict[bytes, Grant]] = {}
         self.service.authority = Authority(settings.multi_party, self.grants.get)
@@ -161,7 +167,7 @@ class _Replica:
 
     def ask(self, client: bytes, operation: bytes, only_reads: bool) -> bytes:
         """Execute an operation as *client*, and return the encoded answer."""
-        check_operation(self._configuration, operation)
+        check_operation(self.configuration, operation)
         self.service.allow_patches()
         context = Context(client, 0, b"", 0, state_format=self.state_format, is_administrator=True)
         with _like_a_replica():
@@ -172,6 +178,14 @@ class _Replica:
         if limit_result(answer, limit := self.service.reply_bytes_max) is None:
             raise OperationFailed(f"the result has {len(answer)} bytes, above reply_bytes_max of {limit}: return less")
         return answer
+
+    def receipt_for(self, client: bytes, operation: bytes, answer: bytes) -> Receipt:
+        """Sign the operation that was ordered last."""
+        number, request = self.sequence_number, encode(Request(client, 1, self.sequence_number, (operation,)))
+        asked, replied = digests_of(request, answer)
+        said = statement(self.configuration.voting_domain(), asked, number, self.time, replied)
+        signatures = tuple(Signed(replica, key.sign(said)) for replica, key in enumerate(_KEYS))
+        return Receipt(self.configuration, Claim(request, answer, number, self.time, signatures))
 
     def _record(self, operation: bytes | None, context: Context) -> None:
         if len(self.steps) < _REPLAYED_MAX:
@@ -233,8 +247,8 @@ def _endless() -> RuntimeError:
     return RuntimeError(f"the clock has stopped for timers {_STOPS_MAX:,} times: move it less far, or wait less long")
 
 
-class LocalCluster:
-    """An in-process cluster for tests. It offers `open`, `together`, `names`, `delete` and `watch` like `Client`, and
+class LocalCluster(Client):
+    """An in-process cluster for tests. It is a `Client`, so application code and type checkers take it for one, and
     its objects work with `quorate.aio`. The pytest fixture `quorate_cluster` provides a new one for each test.
 
     Opening a class serves it and the other replicated classes of its module. *served* adds more classes or modules. The
@@ -304,18 +318,14 @@ class LocalCluster:
         """Return a proxy for the object *name*, like `Client.open`. Raises ConfigurationError if replicas would refuse
         the class."""
         self.clock.service.learn(get_origin(cls) or cls)
-        return open_object(cls, name, self if timeout is INVOKE_SECONDS else WithDefault(self, timeout))
+        return super().open(cls, name, timeout=timeout)
 
     def names(
         self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
     ) -> list[str]:
         """List the stored objects of a class, like `Client.names`."""
         self.clock.service.learn(get_origin(cls) or cls)
-        return self.together(call_of_all(cls, self, "", NAMES, (after, count)))[0]  # type: ignore[no-any-return]
-
-    def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
-        """Delete an object, like `Client.delete`."""
-        return self.together(deletion(opened))[0]  # type: ignore[no-any-return]
+        return super().names(cls, after, count, timeout=timeout)
 
     def show(
         self, opened: object, *, field: str | None = None, cursor: str | None = None, limit: int = PAGE_DEFAULT
@@ -336,11 +346,24 @@ class LocalCluster:
         Example: `assert cluster.find_nondeterminism() == []`"""
         return self.clock.service.find_differences(self.clock.steps)
 
-    def together(self, *calls: Pending[Any], timeout: float | None = INVOKE_SECONDS) -> list[Any]:
-        """Execute several calls atomically, like `Client.together`."""
-        return perform(calls, self.ask)
+    @property
+    def fingerprint(self) -> str:
+        """What `quorate.verify_receipt` needs for this cluster's receipts. Its keys are public, so they prove nothing.
 
-    @overload
+        Example: `quorate.verify_receipt(receipt.to_bytes(), fingerprint=cluster.fingerprint)`
+        """
+        return fingerprint(self.clock.configuration)
+
+    def with_receipt(self, call: Any, *, timeout: float | None = INVOKE_SECONDS) -> tuple[Any, Receipt]:
+        """Execute *call*, and return its result and a signed receipt, like `Client.with_receipt`."""
+
+        async def invoke(operation: bytes, timeout: float | None) -> tuple[bytes, Receipt]:
+            answer = self.ask(operation, False)
+            return answer, self.clock.receipt_for(self._key, operation, bytes(answer))
+
+        return finish(receipted.perform(invoke, call, timeout), "with_receipt")  # type: ignore[no-any-return]
+
+    @overload  # type: ignore[override]
     def watch(self, watched: Pending[_Result], *, timeout: float | None = None) -> LocalWatch[_Result]: ...
     @overload
     def watch(self, watched: _Class, *, timeout: float | None = None) -> LocalWatch[_Class]: ...
@@ -352,8 +375,23 @@ class LocalCluster:
         """
         return LocalWatch(self, watched_call(watched), timeout)
 
-    def ask(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """Execute an encoded operation on replicated objects, and return the encoded answer."""
+    async def next_answer(self, operation: bytes, known: bytes | None) -> bytes:
+        """Return the answer to an encoded read once it differs from *known*."""
+        changed = asyncio.Event()
+        self.clock.waiting.add(changed)
+        try:
+            while (answer := self.ask(operation, True)) == known:
+                changed.clear()
+                await changed.wait()
+        finally:
+            self.clock.waiting.remove(changed)
+        return answer
+
+    def inspect(self, replica_id: int, timeout: float = INSPECT_SECONDS) -> dict[str, object]:
+        """Raise RequestRefused, as there are no replicas to ask."""
+        raise RequestRefused("a LocalCluster has no replicas to inspect: start real ones with `quorate up`")
+
+    def _submit(self, operation: bytes, only_reads: bool, timeout: float | None) -> bytes:
         if self._is_closed:
             raise RequestFailed("the client is closed")
         return self.clock.ask(self._key, operation, only_reads)
@@ -367,13 +405,8 @@ class LocalCluster:
         """Close this client, so that its later calls raise RequestFailed. Other clients are unaffected."""
         self._is_closed = True
 
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None:
-        self.close()
+    def __del__(self) -> None:
+        """There is no thread to stop."""
 
 
 class LocalWatch(Generic[_Result]):

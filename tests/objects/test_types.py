@@ -9,6 +9,7 @@ from mypy import api
 
 PROGRAM = """
 import quorate
+from quorate.testing import LocalCluster
 
 @quorate.replicated
 class Account:
@@ -26,6 +27,12 @@ def right() -> int:
         alice = cluster.open(Account, "alice")
         cluster.together(quorate.call(alice.deposit, 5), quorate.call(alice.deposit, amount=5))
         return alice.deposit(5) + Account(balance=3).deposit(amount=5)
+
+def application(cluster: quorate.Client) -> int:
+    return cluster.with_receipt(quorate.call(cluster.open(Account, "alice").deposit, 5))[0]
+
+def tested() -> int:
+    return application(LocalCluster())
 
 async def also_right() -> list[str]:
     async with quorate.connect("client") as cluster:

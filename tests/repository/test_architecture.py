@@ -188,7 +188,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "__main__": {"cli"},
     "blocking": {"client", "errors", "objects"},
     "batteries": {"blocking", "client", "objects"},
-    "testing": {"batteries", "client", "config", "core", "errors", "messages", "objects", "services"},
+    "testing": {"auth", "batteries", "client", "config", "core", "errors", "messages", "objects", "proofs", "services"},
     "pytest_plugin": {"testing"},
     "former_places": set(),
     "__init__": {

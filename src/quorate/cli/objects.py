@@ -1,23 +1,28 @@
-"""`quorate objects`: list, show and call replicated objects, without their source."""
+"""`quorate objects`: list, show, call and export replicated objects, without their source."""
 
 from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any, Final, NoReturn
+from typing import Any, BinaryIO, Final, NoReturn
 
 import click
 
 from quorate import features
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
+from quorate.admin.object_export import USE_A_COPY, Export, is_unchanged_during
+from quorate.backup.place import put_in_place
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import Seconds, json_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
+from quorate.cli.common.signals import signals_as_ctrl_c
+from quorate.cli.common.terminal import Terminal
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.objects.calls import JSON_SUFFIX, RaisedWithFrames, Returned, decode_answer
@@ -40,7 +45,7 @@ _LIMIT: Final = click.IntRange(1, PAGE_MAX)
 
 @click.group()
 def objects() -> None:
-    """List, show and call replicated objects. No copy of their source is needed.
+    """List, show, call and export replicated objects. No copy of their source is needed.
 
     \b
     Example:  quorate objects list shop
@@ -177,6 +182,43 @@ def call(
     answered.exit_if_receipt_is_missing()
 
 
+@objects.command(cls=ClusterCommand)
+@directory_argument
+@click.argument("file", type=click.Path(path_type=Path))
+@click.option("--replace", "may_replace", is_flag=True, help="Replace FILE if it exists.")
+@_timeout_option
+@json_option
+@passphrase_option
+def export(directory: Path, file: Path, may_replace: bool, timeout: float, as_json: bool) -> None:
+    """Write all objects to FILE as JSON Lines. This needs an administrator's or an auditor's key.
+
+    Each object has a line, and so has each entry of a Map or Log. The command says whether the copy is of one moment:
+    it is if nothing was written meanwhile, as on the private copy that `quorate restore --before` makes.
+
+    \b
+    Example:  quorate objects export shop shop.jsonl
+
+    Exit codes: 0 written; 1 a request was refused or timed out; 2 DIRECTORY or FILE is wrong.
+    """
+
+    async def run(out: BinaryIO, advance: Callable[[float], None]) -> tuple[Export, bool]:
+        async with connect(directory, timeout) as client:
+            copy = Export(partial(client.ask_later, only_reads=True, timeout=timeout), out, advance)
+            return copy, await is_unchanged_during(client, timeout, copy.run)
+
+    _require_classes(directory)
+    with signals_as_ctrl_c(), put_in_place(file, may_replace) as out, Terminal(as_json).progress("exporting", 1) as bar:
+        copy, is_of_one_moment = asyncio.run(run(out, bar))
+    if as_json:
+        print_json({"objects": copy.objects, "entries": copy.entries, "is_of_one_moment": is_of_one_moment})
+        return
+    say(printable(f"{file} has {copy.objects:,} objects and {copy.entries:,} entries"))
+    if is_of_one_moment:
+        say("the copy is of one moment")
+    else:
+        Terminal().warn(f"the copy may not be of one moment, as the objects may have changed meanwhile: {USE_A_COPY}")
+
+
 def _parse(word: str) -> tuple[str | None, str, Any]:
     before, separator, after = word.partition("=")
     name, text = (before, after) if separator and before.isidentifier() else (None, word)
@@ -198,9 +240,7 @@ def _send(directory: Path, timeout: float, as_json: bool, operation: bytes) -> A
 def _invoke(
     directory: Path, timeout: float, operation: bytes, receipt: Path | None = None, in_format_5: bytes | None = None
 ) -> Answered:
-    _, configuration = load_requester(directory, ask_passphrase)
-    if not has_classes(configuration.service):
-        raise ConfigurationError(f"{configuration.service} has no replicated classes: use `quorate invoke`")
+    _require_classes(directory)
 
     async def invoke() -> Answered:
         async with connect(directory, timeout) as client:
@@ -213,6 +253,12 @@ def _invoke(
             return answered
 
     return asyncio.run(invoke())
+
+
+def _require_classes(directory: Path) -> None:
+    _, configuration = load_requester(directory, ask_passphrase)
+    if not has_classes(configuration.service):
+        raise ConfigurationError(f"{configuration.service} has no replicated classes: use `quorate invoke`")
 
 
 def _result_of(answered: Answered, as_json: bool) -> Any:

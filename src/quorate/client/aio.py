@@ -216,7 +216,7 @@ class AsyncClient:
         Example: `balance, receipt = await client.with_receipt(quorate.call(alice.deposit, 5))`
         """
         self._coalescer.raise_if_refused()
-        return await receipted.perform(self._receipts, call, timeout)
+        return await receipted.perform(self._receipts.invoke, call, timeout)
 
     @overload
     def watch(self, watched: Pending[_Result], *, timeout: float | None = None) -> AsyncWatch[_Result]: ...

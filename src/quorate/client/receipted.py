@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -12,16 +12,17 @@ from quorate.errors import NoReceipt
 from quorate.proofs.receipt import Receipt
 
 if TYPE_CHECKING:
-    from quorate.client.receipts import Receipts
     from quorate.objects.opened import Pending
 
 
 async def perform(
-    receipts: Receipts, what: Operation | Pending[Any] | Sequence[Pending[Any]], timeout: float | None
+    invoke: Callable[[bytes, float | None], Awaitable[tuple[bytes, Receipt]]],
+    what: Operation | Pending[Any] | Sequence[Pending[Any]],
+    timeout: float | None,
 ) -> tuple[Any, Receipt]:
     """Execute *what*, and return its result and receipt. See `AsyncClient.with_receipt`."""
     if isinstance(what, Operation | str):
-        return await receipts.invoke(bytes_of(what), seconds_to_send(timeout))
+        return await invoke(bytes_of(what), seconds_to_send(timeout))
     from quorate.objects.opened import Pending, results_of, written  # it is large, and gateways never use it
 
     calls = tuple(what) if isinstance(what, list | tuple) else (what,)
@@ -34,7 +35,7 @@ async def perform(
 
     operation, _ = written(calls, has_types=calls[0].kind is not None)
     try:
-        answer, receipt = await receipts.invoke(operation, seconds_to_send(timeout_of(calls, timeout)))
+        answer, receipt = await invoke(operation, seconds_to_send(timeout_of(calls, timeout)))
     except NoReceipt as error:
         error.result = result_of(error.result)
         raise

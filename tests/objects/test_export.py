@@ -1,0 +1,145 @@
+"""`quorate objects export`, the mirror of the guide, and `LocalCluster` in place of a client."""
+
+import asyncio
+import io
+import json
+import sqlite3
+import sys
+from contextlib import closing
+from datetime import date
+from decimal import Decimal
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+
+import quorate
+from quorate.admin.object_export import Export
+from quorate.objects.inspection import SHOW
+from quorate.objects.json_calls import encode_call
+from quorate.testing import LocalCluster
+
+
+@quorate.replicated
+class Book:
+    opened: date = date(2030, 1, 1)
+    prices: quorate.Map[int, Decimal | str] = quorate.Map()
+    days: quorate.SortedMap[int, int] = quorate.SortedMap()
+    notes: quorate.Log[str] = quorate.Log()
+
+    def fill(self, count: int, text: str = "") -> None:
+        for number in range(count):
+            self.prices[number], self.days[-number] = text or Decimal("1.10"), number
+            self.notes.append(str(number))
+
+    def drop(self, number: int) -> None:
+        del self.prices[number]
+
+    def plan(self, count: int) -> None:
+        for number in range(count):
+            quorate.call_later(1000 + number, self.drop, number)
+
+
+def exported(cluster, before_each=lambda operation: None):
+    async def ask(operation):
+        before_each(operation)
+        return await cluster.ask_later(operation, True)
+
+    file, fractions = io.BytesIO(), []
+    asyncio.run(Export(ask, file, fractions.append).run())
+    return [json.loads(line) for line in file.getvalue().splitlines()], fractions
+
+
+def keys_in(lines, name, field):
+    return [one["key"] for one in lines if (one["name"], one.get("field")) == (name, field)]
+
+
+def test_every_object_and_entry_has_a_line():
+    cluster = LocalCluster()
+    for number in range(205):
+        cluster.open(Book, str(number)).fill(1100 if number == 150 else 1)
+    cluster.open(Book, "0").plan(30)
+    cluster.open(quorate.Counter, "n").add(7)
+    lines, fractions = exported(cluster)
+    assert [one["name"] for one in lines if "fields" in one] == [*map(str, range(205)), "n"]
+    assert lines[0]["fields"] == {"opened": "2030-01-01"}
+    assert (len(lines[0]["timers"]), lines[0]["has_all_timers"]) == (30, True)
+    assert lines[1] == {"class": "Book", "name": "0", "field": "prices", "key": 0, "value": "1.10"}
+    assert keys_in(lines, "150", "prices") == keys_in(lines, "150", "notes") == list(range(1100))
+    assert keys_in(lines, "150", "days") == list(range(-1099, 1))
+    assert (lines[-1]["class"], lines[-1]["fields"]) == ("quorate.Counter", {"total": 7})
+    assert (fractions, fractions[-1]) == (sorted(fractions), 1)
+    assert exported(LocalCluster()) == ([], [])
+
+
+def test_pages_shrink_to_fit_a_reply():
+    cluster = LocalCluster(settings={"reply_bytes_max": 8192})
+    for name in "abc":
+        cluster.open(Book, name).fill(30, "x" * 2000)
+    lines, _ = exported(cluster)
+    assert [keys_in(lines, name, "prices") for name in "abc"] == [list(range(30))] * 3
+    cluster.open(Book, "b").fill(1, "x" * 9000)
+    with pytest.raises(quorate.OperationFailed, match="Book 'b' cannot be exported"):
+        exported(cluster)
+
+
+def test_deletions_during_an_export_lose_nothing_else():
+    def meddle(operation):
+        if SHOW.name.encode() in operation and steps:
+            steps.pop(0)()
+
+    cluster = LocalCluster()
+    books = [cluster.open(Book, name) for name in "abc"]
+    for book in books:
+        book.fill(25)
+    steps = [lambda: cluster.delete(books[0]), int, int, lambda: books[1].drop(20)]
+    lines, _ = exported(cluster, meddle)
+    assert not steps
+    assert {one["name"] for one in lines} == {"b", "c"}
+    assert keys_in(lines, "b", "prices") == [*range(20), *range(20), *range(21, 25)]
+
+
+def test_writes_are_counted_on_both_paths_and_reads_are_not(replica_of):
+    replica = replica_of(quorate.Counter)
+    counter, counts = replica.open(quorate.Counter, "n"), []
+    show = encode_call("quorate.Counter", "n", SHOW.name, {"field": None, "cursor": None, "limit": 1})
+    for step in (counter.add, counter.add, counter.add, counter.value, lambda: replica.ask(show, False)):
+        step()
+        counts.append(replica.service.writes)
+    assert 0 < counts[0] < counts[1] < counts[2] == counts[3] == counts[4]
+
+
+def test_the_mirror_of_the_guide_resumes_where_it_stopped(monkeypatch):
+    monkeypatch.syspath_prepend(Path(__file__).parents[2] / "examples")
+    example, cluster = import_module("mirror"), LocalCluster()
+    monkeypatch.setitem(sys.modules, "mirror", sys.modules.pop("mirror"))  # to be removed after the test
+    with closing(sqlite3.connect(":memory:")) as db:
+        for total in (1, 2):
+            for number in range(1001):
+                cluster.open(example.Stock, "main").add(str(number % 1000), number < 1000)
+            with pytest.raises(RuntimeError, match="would wait for ever"):
+                example.mirror(cluster, db)
+            assert db.execute("select count(*), min(count), max(count) from stock").fetchone() == (1000, total, total)
+
+
+def test_a_local_cluster_gives_receipts_that_verify(quorate_cluster):
+    bob = quorate_cluster.client("bob")
+    total, receipt = bob.with_receipt(quorate.call(bob.open(quorate.Counter, "n").add, 5))
+    proven = quorate.verify_receipt(receipt.to_bytes(), fingerprint=quorate_cluster.fingerprint)
+    assert (total, proven.result, proven.client, proven.time) == (5, "5", bob.caller, bob.now)
+    with pytest.raises(KeyError) as caught:
+        bob.with_receipt([quorate.call(bob.open(Book, "b").drop, 1)])
+    assert quorate.verify_receipt(caught.value.quorate_receipt.to_bytes(), fingerprint=bob.fingerprint).has_failed
+
+
+def test_a_local_cluster_has_the_rest_of_a_client(quorate_cluster):
+    async def changed(known):
+        waiting = asyncio.create_task(quorate_cluster.next_answer(value, known))
+        await quorate_cluster.ask_later(add, False)
+        return await waiting
+
+    add, value = (encode_call("quorate.Counter", "n", name, {}) for name in ("add", "value"))
+    assert quorate_cluster.invoke(add) == (known := quorate_cluster.query(value))
+    assert asyncio.run(changed(known)) == quorate_cluster.query(value) != known
+    with pytest.raises(quorate.RequestRefused):
+        quorate_cluster.inspect(0)
