@@ -14,22 +14,36 @@ _HEAD: Final = "| workload | median (range) | p50 / p99, ms | ratio (range) | ra
 _PROBLEM_LENGTH: Final = 300
 _HEADLINE_BLOCK: Final = re.compile(r"(?<=<!-- headline -->\n).*?(?=<!-- end -->)", re.DOTALL)
 IN_FLIGHT: Final = (1, 64, 1000)
-_HEADLINE: Final = {
-    "**Quorate**, Redis SET": ("writes", "Quorate"),
-    "**Quorate**, the class `Account` above": ("writes", "Account"),
-    "**Quorate**, a class with `Decimal`, a dataclass and a `Map`": ("writes", "Shop"),
-    "CometBFT, a transaction": ("writes", "CometBFT"),
-    "etcd, put": ("writes", "etcd"),
-    "etcd, up to 64 puts per transaction": ("writes", "etcd with transactions"),
-    "**Quorate**, Redis GET": ("reads", "Quorate"),
-    "etcd, get": ("reads", "etcd"),
-    "etcd, up to 64 gets per transaction": ("reads", "etcd with transactions"),
-}
+REDIS_BENCHMARK_CONNECTIONS: Final = 50
+REDIS_BENCHMARK: Final = f"redis-benchmark, SETs of {REDIS_BENCHMARK_CONNECTIONS} connections"
 
 
 def title_of(kind: str, in_flight: int, system: str) -> str:
     """The title by which the headline finds a row."""
     return f"{kind}, {in_flight:,} in flight: {system}"
+
+
+def _titles(kind: str, system: str) -> list[str | None]:
+    return [title_of(kind, in_flight, system) for in_flight in IN_FLIGHT]
+
+
+_HEADLINE: Final[dict[str, list[str | None]]] = {
+    "**Quorate**, Redis SET from its Python client": _titles("writes", "Quorate"),
+    f"**Quorate**, Redis SET from redis-benchmark, only {REDIS_BENCHMARK_CONNECTIONS} in flight": [
+        None,
+        f"{REDIS_BENCHMARK}: Quorate",
+        None,
+    ],
+    "**Quorate**, the class `Account` above": _titles("writes", "Account"),
+    "**Quorate**, a class with `Decimal`, a dataclass and a `Map`": _titles("writes", "Shop"),
+    "CometBFT, a transaction": _titles("writes", "CometBFT"),
+    "etcd, put": _titles("writes", "etcd"),
+    "etcd, up to 64 puts per transaction": _titles("writes", "etcd with transactions"),
+    "**Quorate**, Redis GET from its Python client": _titles("reads", "Quorate"),
+    "etcd, get": _titles("reads", "etcd"),
+    "etcd, up to 64 gets per transaction": _titles("reads", "etcd with transactions"),
+}
+"""For each row of the README's table, the result in each column. None leaves a cell empty."""
 
 
 def _number(value: float) -> str:
@@ -79,6 +93,6 @@ def with_headline(readme: str, page: str) -> str:
     """The README with the medians of the result file in its table."""
     medians = dict(re.findall(r"^\| ([^|]+) \| ([\d,.]+) ", page, re.MULTILINE))
     table = [["operations a second", *(f"{n:,} in flight" for n in IN_FLIGHT)], ["---", *["---:"] * len(IN_FLIGHT)]]
-    for label, (kind, system) in _HEADLINE.items():
-        table.append([label, *(medians.get(title_of(kind, n, system), "not measured") for n in IN_FLIGHT)])
+    for label, titles in _HEADLINE.items():
+        table.append([label, *(medians.get(title, "not measured") if title else "" for title in titles)])
     return _HEADLINE_BLOCK.sub("\n" + "".join(f"| {' | '.join(cells)} |\n" for cells in table) + "\n", readme)

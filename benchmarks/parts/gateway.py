@@ -13,6 +13,7 @@ from redis import Redis
 from benchmarks.load.operations import WRITES
 from benchmarks.machine import Snapshot, megabytes
 from benchmarks.measurement import MeasurementFailed, Metric, Sample
+from benchmarks.page import REDIS_BENCHMARK, REDIS_BENCHMARK_CONNECTIONS
 from benchmarks.processes import LOOPBACK, output_of
 from benchmarks.rounds import Options, Row, Rows, alternate
 from benchmarks.systems.quorate import cluster_of
@@ -36,7 +37,8 @@ def parse(output: str) -> Sample:
 def _redis_benchmark(port: int, seconds: float) -> Sample:
     """A first run warms up, and shows how many SETs fill the turn."""
     command = [need_command("redis-benchmark", "apt-get install redis-tools")]
-    command += f"-h {LOOPBACK} -p {port} -t set -c 50 -r {WRITES.keys} -d {WRITES.value_bytes} --csv -n".split()
+    command += f"-h {LOOPBACK} -p {port} -c {REDIS_BENCHMARK_CONNECTIONS}".split()
+    command += f"-t set -r {WRITES.keys} -d {WRITES.value_bytes} --csv -n".split()
     rate = parse(output_of([*command, str(_PROBE)]))[Metric.RATE]
     return parse(output_of([*command, str(max(_PROBE, int(rate * seconds)))]))
 
@@ -61,7 +63,7 @@ def beside_redis(options: Options) -> Rows:
         sets = {name: partial(_redis_benchmark, port, options.seconds) for name, (port, _) in servers.items()}
         scripts = {name: partial(_scripts, *server) for name, server in servers.items()}
         for title, turns, metric in (
-            ("redis-benchmark, SETs of 50 connections", sets, Metric.RATE),
+            (REDIS_BENCHMARK, sets, Metric.RATE),
             ("a Lua script with one SET", scripts, Metric.CPU),
         ):
             with cluster.in_one_view():

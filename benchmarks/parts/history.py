@@ -32,8 +32,8 @@ def history(options: Options) -> Rows:
             systems = {"history": system, "default": default}
             turns = {name: partial(one.turn, WRITES, 64, options.seconds) for name, one in systems.items()}
             found = alternate(turns, options.rounds)
-        yield found.row("64 writes in flight, with history", "history", Metric.RATE, ("history", "default"))
-        yield found.row("a write, with history", "history", Metric.CPU, ("history", "default"))
+        yield found.ratio("history: throughput", Metric.RATE, "history", "default")
+        yield found.ratio("history: CPU time of a write", Metric.CPU, "history", "default")
         writes, increments, replays = Operations(keys=max(options.keys // 100, 1)), Rounds(), Rounds()
 
         def collect(operations: Operations, times: int = 1) -> Sample:

@@ -25,7 +25,8 @@ def _with_maxmemory() -> Iterator[System]:
 
 
 def variants(options: Options) -> Rows:
-    """Only two clusters run at a time, because idle ones take CPU time too."""
+    """Only two clusters run at a time, because idle ones take CPU time too. The rows are only ratios, because the
+    default's own rate differs from that in the part `writes`."""
     changes = {
         "`maxmemory`": (_with_maxmemory(), WRITES),
         "TLS": (loaded(transport="tls"), WRITES),
@@ -48,5 +49,5 @@ def variants(options: Options) -> Rows:
                     "default": partial(default.turn, WRITES, 64, options.seconds),
                 }
                 found = alternate(turns, options.rounds)
-            yield found.row(f"{name}: throughput", name, Metric.RATE, (name, "default"))
-            yield found.row(f"{name}: a write", name, Metric.CPU, (name, "default"))
+            yield found.ratio(f"{name}: throughput", Metric.RATE, name, "default")
+            yield found.ratio(f"{name}: CPU time of a write", Metric.CPU, name, "default")

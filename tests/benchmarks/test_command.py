@@ -60,7 +60,7 @@ def test_failed_steps_cost_only_their_own_rows(publish):
     assert "| before | 1.00 |" in text
     assert "| raises | failed: RuntimeError: two lines |" in text
     assert "| dies | failed" in text
-    assert "Redis SET | not measured | 1,234 | not measured |" in command.README.read_text()
+    assert "SET from its Python client | not measured | 1,234 | not measured |" in command.README.read_text()
 
 
 def test_rows_are_saved_before_the_next_step(publish):
