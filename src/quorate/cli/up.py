@@ -141,7 +141,8 @@ def up(
     speaks the Redis protocol.
 
     Waits for all replicas, and continues with a quorum if some cannot start or be reached. Runs until Ctrl-C or
-    SIGTERM, which stops the gateway and then the replicas. A process that ends is reported and not started again.
+    SIGTERM, which stops the gateway and then the replicas. A process that ends is reported and stays down, except
+    that a replica that a call has crashed is started again, to vote on dropping that call (see call_cpu_ms).
 
     \b
     With --json each line has `event`, `text` and these fields:
