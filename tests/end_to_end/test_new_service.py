@@ -1,4 +1,4 @@
-"""A service needs one package and one line in the registry: the example of CONTRIBUTING.md, in a copy of Quorate."""
+"""A service needs one package and one line in the registry: the example of the manual, in a copy of Quorate."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from support.clusters import RunningCluster, run_quorate
 
 pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
 
-PAGE = Path(__file__).parents[2] / "CONTRIBUTING.md"
+PAGE = Path(__file__).parents[2] / "docs" / "internals" / "new-service.md"
 TABLE = "BUILT_IN: Final = {\n"
 GATEWAY = """
 import socket
