@@ -12,6 +12,7 @@ import pytest
 import quorate
 from quorate import native
 from quorate.folders.folder import load_configuration
+from quorate.redis import DESCRIPTION as REDIS
 from quorate.runtime.disk.attempts import read_notes
 from quorate.runtime.lifetime import LOCK_FILE
 from support.clusters import Helpers, eventually, run_quorate
@@ -193,6 +194,23 @@ def test_many_slow_calls_share_the_limit_and_all_succeed(start_cluster, call):
     assert sorted(call(cluster.directory, *["sell_slowly"] * 50)) == list(range(1, 51))
     assert "is suspended from concurrent calls" in run_quorate("status", str(cluster.directory)).stdout
     assert "restarting" not in cluster.output
+
+
+@pytest.mark.timeout(scaled(300))
+@pytest.mark.cluster_settings(call_cpu_ms=150, operation_work_ms=3000)
+def test_a_dropped_script_damages_nothing_and_a_repeat_suspends_only_scripts(start_cluster):
+    cluster = start_cluster().wait_until_up()
+    with quorate.connect_sync(cluster.directory, wait_seconds=scaled(60)) as client:
+
+        def run(*words):
+            return client.invoke(REDIS.encode(words), timeout=scaled(120))
+
+        endless = b"while true do redis.call('ZINCRBY', 'z', 1, 'm') end"
+        for script in (endless, endless, b"return 1"):
+            with pytest.raises(quorate.CallAborted):
+                run(b"EVAL", script, b"0")
+        assert run(b"ZINCRBY", b"z", b"1", b"m") == b"$1\r\n1\r\n"
+    assert "state-damaged" not in cluster.output
 
 
 @pytest.mark.cluster_settings(call_cpu_ms=0)

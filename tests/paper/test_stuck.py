@@ -1,4 +1,4 @@
-"""STUCK-1 to STUCK-6: the vote on an operation that replicas cannot finish."""
+"""STUCK-1 to STUCK-7: the vote on an operation that replicas cannot finish."""
 
 from contextlib import suppress
 

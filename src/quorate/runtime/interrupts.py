@@ -6,6 +6,9 @@ the GIL from the thread, as a regular expression does. The timer's handler then 
 
 The replica then replaces its process (GUARD-8). If a call does not react, as in C code, the heartbeat of the samples
 ends, and a native thread replaces the process in the middle of the turn.
+
+The samples also add up each key's operations in a batch (STUCK-8). Those are not interrupted: the core ends the batch
+after the running one.
 """
 
 from __future__ import annotations

@@ -24,6 +24,8 @@ from quorate.services.registry import describe
 CALL_CPU_MS: Final = 1000
 SOURCE: Final = b"""
 
+import os as _os
+
 import quorate as _quorate
 
 _chaos_cache = {"step": 1}
@@ -50,7 +52,9 @@ class ChaosCounter:
         return self.count
 
     def add_slowly(self) -> int:
-        sum(range(5 * 10**6))
+        until = _os.times().user + 0.5  # half the limit on any machine, as a request has room for only a few calls
+        while _os.times().user < until:
+            sum(range(10**5))
         return self.add()
 
     def add_forever(self) -> None:
@@ -95,7 +99,7 @@ class ChaosCounter:
 """Appended to the copy of the user's module, since replicas never interrupt Quorate's own code. A process that goes on
 after an interrupt has a torn cache, and counts wrongly."""
 _SCRIPT: Final = "while true do redis.call('INCR', KEYS[1]) end"
-_SLOW_CALLS: Final = 32
+_SLOW_CALLS: Final = 6
 _TIMEOUT_SECONDS: Final = 170.0
 _Kind = Callable[[AsyncClient], Awaitable[None]]
 
