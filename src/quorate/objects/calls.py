@@ -117,7 +117,7 @@ def stands_for(stored: Any, given: Any) -> bool:
         return not _has_other_member(stored, given)
     if isinstance(given, UnknownRecord) and isinstance(stored, dict) and (stored or isinstance(stored, StandIn)):
         is_of_its_class = not isinstance(stored, StandIn) or stored.parts.name == given.parts.name
-        return is_of_its_class and stands_for(_compared_fields(stored), _compared_fields(given))
+        return is_of_its_class and stands_for(compared_fields(stored), compared_fields(given))
     if isinstance(stored, list | tuple) and isinstance(given, list | tuple):
         return len(stored) == len(given) and all(map(stands_for, stored, given))
     if type(stored) is type(given) is dict and stored.keys() == given.keys():
@@ -158,7 +158,7 @@ class _Members(Scope):
         return parts
 
 
-def _compared_fields(record: dict[str, Any]) -> dict[str, Any]:
+def compared_fields(record: dict[str, Any]) -> dict[str, Any]:
     """The fields of a record, without pydantic's list of set fields and its empty extra or private attributes."""
     hidden = {FIELDS_SET, *(name for name in (EXTRA, PRIVATE) if not record.get(name))}
     return {name: value for name, value in record.items() if name not in hidden}

@@ -19,7 +19,7 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.contract.nesting import with_equal_nesting
-from quorate.objects.calls import WITH_TYPES, decode_calls, encode_plain
+from quorate.objects.calls import WITH_TYPES, compared_fields, decode_calls, encode_plain
 from quorate.objects.execution import method_of
 from quorate.objects.json_calls import NO_CLASSES, JsonMethod
 from quorate.objects.methods import BY_POSITION, Method
@@ -28,7 +28,7 @@ from quorate.objects.values import codec
 from quorate.objects.values.display import alternatives, as_json_value, item_types
 from quorate.objects.values.forms import FORMS
 from quorate.objects.values.hints import ANY, Collection, Dictionary, Record, Row, Type
-from quorate.objects.values.instances import ITEMS, Parts, StandIn, layout_of, member_name, plain
+from quorate.objects.values.instances import ITEMS, MEMBER, Parts, StandIn, layout_of
 from quorate.objects.values.order import sort_key
 from quorate.objects.values.scopes import Scope
 
@@ -61,6 +61,7 @@ class _Arguments:
         self._scope, self._is_json = scope, is_json
         self._digests: dict[tuple[int, Type], tuple[bytes, Any]] = {}
         """Holds each value too, so that its id stays unique."""
+        self._defaults: dict[tuple[object, Type], bytes | None] = {}
         self._depth = 0
 
     def of_call(self, method: Method, given: dict[str, Any]) -> bytes:
@@ -70,9 +71,9 @@ class _Arguments:
         )
 
     def _value(self, value: Any, declared: Type = ANY) -> bytes:
-        if type(value) in (float, Decimal):
+        if (kind := type(value)) is float or kind is Decimal:
             return _number(value)
-        if type(value) in codec.ATOMS:
+        if kind in codec.ATOMS:
             return codec.write(value)
         if (key := (id(value), declared)) not in self._digests:
             if self._depth == _DEPTH_MAX:
@@ -85,7 +86,7 @@ class _Arguments:
     def _compound(self, value: Any, declared: Type) -> bytes:
         kind = type(value)
         if isinstance(value, StandIn):
-            return self._instance(value.parts, member_name(value))
+            return self._instance(value.parts)
         if self._is_json and kind is dict:
             return self._json_object(value, _only(declared, Record, Dictionary))
         if kind is list:
@@ -98,11 +99,11 @@ class _Arguments:
             return b"<" + _sorted(map(self._value, value))
         return b"#%c" % FORMS[kind].tag + b"".join(map(self._value, FORMS[kind].parts(value)))
 
-    def _instance(self, parts: Parts, member: str | None) -> bytes:
-        fields = dict(plain(parts._replace(base=())))
+    def _instance(self, parts: Parts) -> bytes:
+        fields = compared_fields(parts.attributes or {})
         if ITEMS in fields:  # a named tuple
             fields |= zip(fields.pop(ITEMS).split(), *parts.base, strict=True)
-        elif parts.base and member is None:
+        elif parts.base and MEMBER not in fields:
             fields[""] = parts.base[0]
         layout = self._scope.find(parts.name, parts.module)
         return b"." + codec.write(parts.name) + self._members(fields, {}, {} if layout is None else layout.fields)
@@ -117,8 +118,10 @@ class _Arguments:
         kept = []
         for name, value in members.items():
             declared = types.get(name, ANY) if self._is_json else ANY
-            written = self._value(value, declared)
-            if (make := defaults.get(name)) is None or written != self._default(make(), declared):
+            written, make = self._value(value, declared), defaults.get(name)
+            if make is not None and (make, declared) not in self._defaults:
+                self._defaults[make, declared] = self._default(make(), declared)
+            if written != self._defaults.get((make, declared)):
                 kept.append(codec.write(name) + written)
         return _sorted(kept)
 
