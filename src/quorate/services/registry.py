@@ -1,7 +1,7 @@
 """The registry of service descriptions, used by the commands.
 
 A service that comes with Quorate describes itself in its own package, and has one line in `BUILT_IN`. No command asks
-which service it works on; it asks the description. CONTRIBUTING.md shows how to add one.
+which service it works on; it asks the description. docs/internals/new-service.md shows how to add one.
 """
 
 from __future__ import annotations
