@@ -46,7 +46,7 @@ def canonical_form(served: Served, operation: bytes, state_format: int) -> bytes
         calls, forms = decode_calls(operation), []
         for call in calls[1:] if calls[:1] == [WITH_TYPES] else ():
             stored, method = method_of(served, call, state_format)
-            given = codec.read(call.arguments, NO_CLASSES)
+            given = codec.read_arguments(call.arguments, NO_CLASSES, is_strict=False)[0]
             arguments = _Arguments(stored.scope, is_json=isinstance(method, JsonMethod)).of_call(method, given)
             forms.append((stored.name, call.name, call.method, arguments))
         return encode_plain(forms) if forms else None
@@ -66,9 +66,8 @@ class _Arguments:
 
     def of_call(self, method: Method, given: dict[str, Any]) -> bytes:
         given.pop(BY_POSITION, None)
-        return self._members(
-            given, method.types, {name: partial(method.defaults.get, name) for name in method.defaults}
-        )
+        defaults = {name: partial(method.defaults.get, name) for name in method.defaults}
+        return self._members(given, method.types, defaults)
 
     def _value(self, value: Any, declared: Type = ANY) -> bytes:
         if (kind := type(value)) is float or kind is Decimal:
