@@ -9,9 +9,12 @@ from typing import Any
 import quorate
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
+from quorate.objects.calls import Returned, decode_answer
 from quorate.objects.classes import NAMES, kind_of
 from quorate.objects.engine.service import ObjectsService
+from quorate.objects.json_calls import NO_CLASSES, describe_error, encode_call
 from quorate.objects.opened import call_of_all, deletion, open_object, perform
+from quorate.objects.values import codec
 
 PINNED_MODULES = (
     *("quorate.batteries", "quorate.errors", "quorate.objects.containers", "quorate.objects.hints"),
@@ -74,3 +77,9 @@ class Replica:
 
     def together(self, *calls: Any) -> list[Any]:
         return perform(calls, self.ask)
+
+
+def call_json(replica: Replica, cls: type, method: str, /, **arguments: Any) -> Any:
+    """Call a method of the object "a" as the gateway does. Return its result, or its exception as JSON."""
+    told = decode_answer(replica.ask(encode_call(cls.__name__, "a", f"{method}.json", arguments), False))
+    return codec.read(told.values[0], NO_CLASSES) if isinstance(told, Returned) else describe_error(told)

@@ -20,7 +20,7 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.objects.rows import encode
-from quorate.objects.values.forms import AGAIN, BY_TAG, FORMS, INSTANCE, pairs_in_a_row
+from quorate.objects.values.forms import AGAIN, BY_TAG, FORMS, INSTANCE, TEXT, pairs_in_a_row
 from quorate.objects.values.instances import (
     EXTRA,
     MEMBER,
@@ -36,6 +36,7 @@ from quorate.objects.values.instances import (
 )
 from quorate.objects.values.renamed_fields import has_renamed_field
 from quorate.objects.values.scopes import Scope
+from quorate.objects.values.texts import has_text_form
 from quorate.objects.values.validation import validate
 
 DEPTH_MAX: Final = 200
@@ -266,7 +267,7 @@ class _Writer:
             return self._dictionary(value, room), True
         if kind is set or kind is frozenset:
             return [TAGS[FORMS[kind].tag], *self._sorted(value, room - 1)], kind is set
-        if (form := FORMS.get(kind)) is not None:
+        if (form := FORMS.get(kind)) is not None or (form := TEXT if has_text_form(value) else None):
             if isinstance(value, dict) and getattr(value, "__dict__", {}).keys() - {"__orig_class__"}:
                 raise TypeError(f"a {kind.__name__} cannot travel with attributes; make a subclass, or a dataclass")
             self._keyed += [value] if isinstance(value, dict) else []

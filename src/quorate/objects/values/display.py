@@ -22,6 +22,7 @@ from quorate.objects.surroundings import has_feature
 from quorate.objects.values.hints import ANY, Choice, Collection, Constrained, Dictionary, Either, Record, Row, Type
 from quorate.objects.values.instances import StandIn, member_name, plain
 from quorate.objects.values.records import excluded_fields
+from quorate.objects.values.texts import has_text_form, text_of
 
 _NODES_MAX: Final = 1_000_000
 _INTEGER_BITS_MAX: Final = 4096
@@ -138,6 +139,7 @@ def _scalar(value: Any) -> Any:
         return value if value.bit_length() <= _INTEGER_BITS_MAX else hex(value)
     if value is None or (isinstance(value, float) and math.isfinite(value)):
         return value
+    value = text_of(value) if has_text_form(value) else value
     if isinstance(value, bytes | bytearray | memoryview | msgspec.Raw):
         try:
             return bytes(value).decode()

@@ -18,6 +18,8 @@ from zoneinfo import ZoneInfo
 import msgspec
 from msgspec.msgpack import Ext
 
+from quorate.objects.values.texts import from_text, text_parts
+
 _FRACTION_BITS_MAX: Final = 1 << 16
 """Maximum size of a numerator or denominator. Reducing a larger fraction takes seconds."""
 _RANGE_MAX: Final = 1 << 16
@@ -142,7 +144,9 @@ FORMS: Final[dict[type, Form]] = {
     Ext: Form(27, lambda ext: (ext.code, bytes(ext.data)), Ext),
 }
 """The encoding of each supported type, by exact type. `objects.containers` adds the tags 28 to 30."""
-BY_TAG: Final = {form.tag: form for form in FORMS.values()}
+TEXT: Final = Form(31, text_parts, from_text)
+"""The encoding of all classes of `objects.values.texts`."""
+BY_TAG: Final = {form.tag: form for form in (*FORMS.values(), TEXT)}
 INSTANCE: Final = 64
 """The tag of an instance of a user's class (`objects.values.instances.Parts`)."""
 AGAIN: Final = 65

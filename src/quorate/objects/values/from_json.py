@@ -42,6 +42,7 @@ from quorate.objects.values.hints import (
 )
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.records import allows_extras, field_aliases, input_names, is_model, is_pydantic_dataclass
+from quorate.objects.values.texts import parser_of
 
 PLACE: Final = "__quorate_place__"
 """The attribute of an exception with the path of the refused value, and the cause if the message has more than that."""
@@ -278,6 +279,11 @@ def _scalar(declared: Scalar, value: Any, path: str) -> Any:
         return cls(_scalar(Scalar(layout.base), value, path))
     if has_feature(features.PLAIN_JSON):
         value = _normalised(cls, value)
+    if type(value) is str and (parse := parser_of(cls)) is not None and has_feature(features.TEXT_VALUES):
+        try:
+            return parse(value)
+        except (ValueError, re.error, OverflowError, RecursionError):
+            raise Misfit(f"Expected a valid `{declared.name}`", path) from None
     form, kind = TEXT_FORMS.get(cls), type(value)
     with suppress(ValueError, TypeError, ArithmeticError, msgspec.ValidationError):
         if kind is str and form is not None and re.fullmatch(form.pattern, value):

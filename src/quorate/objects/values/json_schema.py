@@ -34,6 +34,7 @@ from quorate.objects.values.hints import (
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.query import is_repeated, single_word, without_none
 from quorate.objects.values.records import allows_extras, excluded_fields, field_annotations
+from quorate.objects.values.texts import is_text_class, parser_of
 
 Schema = dict[str, Any]
 
@@ -53,7 +54,7 @@ _PLAIN: Final[dict[type, Schema]] = {
 _OF_PYDANTIC: Final[dict[str, type]] = {
     **dict.fromkeys(("AwareDatetime", "PastDatetime", "FutureDatetime"), datetime),
     **dict.fromkeys(("PastDate", "FutureDate"), date),
-    **dict.fromkeys(("EmailStr", "NaiveDatetime"), str),
+    **dict.fromkeys(("EmailStr", "NaiveDatetime", "IPvAnyAddress", "IPvAnyInterface", "IPvAnyNetwork"), str),
 }
 _BOUNDS: Final = {
     "ge": "minimum",
@@ -106,6 +107,8 @@ class Schemas:
         notes = [one for note in notes for one in _unpacked(note)]
         if declared is PRESENT and (cls := _OF_PYDANTIC.get(getattr(hint, "__name__", ""))):
             declared = Scalar(cls)
+        elif isinstance(hint, type) and (is_text_class(hint) or parser_of(hint)):
+            declared = Scalar(str)
         schema = self._bare(declared, is_result)
         schema = schema if is_result else _limited(schema, notes)
         texts = [text for note in notes if type(text := getattr(note, "description", None)) is str]

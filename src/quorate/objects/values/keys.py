@@ -25,6 +25,7 @@ from quorate.objects.values.codec import DEPTH_MAX, read, write
 from quorate.objects.values.forms import FORMS
 from quorate.objects.values.instances import EXTRA, FIELDS_SET, ITEMS, MEMBER, PRIVATE, StandIn, parts_of
 from quorate.objects.values.scopes import Renamed, Scope
+from quorate.objects.values.texts import has_text_form, text_parts
 
 OWN_PLACE: Final = frozenset({str, bytes, int})
 """Map key types whose ordinary encoding is already canonical."""
@@ -133,6 +134,8 @@ def _normal(key: Any, room: int) -> Any:
         return _number(key.real if kind is complex else key)
     if kind in _COMPARED_BY:
         return [_OTHER, kind.__name__, *_normal(_COMPARED_BY[kind](key), room - 1)]
+    if has_text_form(key):
+        return [_OTHER, *_normal(text_parts(key), room - 1)]
     if kind is tuple or kind is list:
         return [_normal(part, room - 1) for part in key]
     if kind is frozenset or kind is set:

@@ -1,0 +1,82 @@
+"""Immutable values that are rebuilt from their text: addresses, networks, paths, patterns, and pydantic's URLs and
+secrets. They share one form, whose parts are the name of the class and the text.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from collections.abc import Callable
+from importlib import import_module
+from pathlib import PosixPath, PurePosixPath
+from typing import Any, Final
+
+from quorate import features
+from quorate.objects.surroundings import has_feature
+
+_OF_IPADDRESS: Final = [f"IPv{version}{kind}" for version in (4, 6) for kind in ("Address", "Interface", "Network")]
+_MAKERS: Final[dict[str, Callable[..., Any]]] = {
+    **{name: getattr(ipaddress, name) for name in _OF_IPADDRESS},
+    "PosixPath": PosixPath,
+    "PurePosixPath": PurePosixPath,
+    "Pattern": re.compile,
+}
+_OF_PYDANTIC: Final = re.compile(r"[A-Z][A-Za-z]*(Url|Dsn)|SecretStr|SecretBytes")
+
+
+class _Foreign(str):
+    """A value of pydantic's in a process that lacks pydantic. It is passed on and stored as it came."""
+
+    parts: tuple[Any, ...]
+
+
+def is_text_class(cls: type) -> bool:
+    """Whether instances of exactly this class have the form."""
+    if cls.__name__ in _MAKERS:
+        return cls is re.Pattern or cls is _MAKERS[cls.__name__]
+    return cls is _Foreign or (cls.__module__.startswith("pydantic.") and bool(_OF_PYDANTIC.fullmatch(cls.__name__)))
+
+
+def has_text_form(value: Any) -> bool:
+    """Whether a value has the form, in the current state format."""
+    return is_text_class(type(value)) and has_feature(features.TEXT_VALUES)
+
+
+def text_of(value: Any) -> Any:
+    """The text that people and JSON see. A secret is masked."""
+    if isinstance(value, re.Pattern):
+        return value.pattern
+    # Python 3.13 has changed how it writes an IPv4 address inside an IPv6 address.
+    mapped = getattr(getattr(value, "network_address", value), "ipv4_mapped", None)
+    return str(value) if mapped is None else re.sub("^[^%/]*", f"::ffff:{mapped}", str(value))
+
+
+def text_parts(value: Any) -> tuple[Any, ...]:
+    """Split a value for encoding."""
+    if type(value) is _Foreign:
+        return value.parts
+    if isinstance(value, re.Pattern):
+        return "Pattern", value.pattern, value.flags
+    return type(value).__name__, value.get_secret_value() if hasattr(value, "get_secret_value") else text_of(value)
+
+
+def from_text(name: str, text: str | bytes, *flags: int) -> Any:
+    """Rebuild a value from its parts. Raises ValueError, or what its class raises."""
+    if type(text) not in (str, bytes) or not has_feature(features.TEXT_VALUES):
+        raise ValueError
+    if name in _MAKERS:
+        return _MAKERS[name](text, *flags)
+    if flags or not _OF_PYDANTIC.fullmatch(name):
+        raise ValueError
+    try:
+        return getattr(import_module("pydantic"), name)(text)
+    except ImportError:
+        foreign = _Foreign("**********" if name.startswith("Secret") else text)
+        foreign.parts = name, text
+        return foreign
+
+
+def parser_of(cls: type) -> Callable[[str], Any] | None:
+    """The function that reads the JSON string of a standard class, or None. A `Path` is a `PosixPath` everywhere."""
+    name = {"Path": "PosixPath", "PurePath": "PurePosixPath"}.get(cls.__name__, cls.__name__)
+    return _MAKERS.get(name) if cls.__module__.partition(".")[0] in ("ipaddress", "pathlib", "re") else None
