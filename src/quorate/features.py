@@ -98,6 +98,7 @@ REVOKE_OWNER: Final = 6  # one operation revokes all keys of an organisation
 VERSION_FORMAT: Final = 6  # the catalogue records the format in which the version of the classes was activated
 PLAIN_JSON: Final = 6  # one spelling in schemas; queries in OpenAPI's style; aliases; the place of a refused argument
 EXCLUDED_FIELDS: Final = 6  # in new versions of classes, JSON calls omit a model's fields with `exclude=True`
+DECLARED_CHECKS: Final = 6  # in new versions of classes, constraints are enforced, and pydantic judges its JSON
 TEXT_VALUES: Final = 6  # URLs, addresses, networks and paths are values
 SEPARATE_DRAWS: Final = 6  # in new versions of classes, each package has its own stream of `random`
 SUSPENDED_CALLS: Final = 6  # a key that repeats dropped calls loses their methods for a while

@@ -22,6 +22,7 @@ from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 from types import ModuleType
 from typing import Any, Final, Generic, Self, TypeVar, get_origin, overload
+from warnings import warn
 
 from quorate import batteries
 from quorate.auth.fingerprint import fingerprint
@@ -40,6 +41,7 @@ from quorate.messages.access import STATE_FORMAT, Grant
 from quorate.messages.codec import encode
 from quorate.messages.members import Member
 from quorate.messages.protocol import Request
+from quorate.objects.checks.declarations import unsupported_annotations
 from quorate.objects.classes import kind_of, kinds_in
 from quorate.objects.code.agreed_values import PATCHES
 from quorate.objects.code.environment import environment
@@ -106,6 +108,8 @@ class _Service(ObjectsService):
         classes = self._classes | dict.fromkeys(kind.cls for kind in found)
         service_of(getattr(module, "__name__", ""), {kind.full_name: kind for kind in found})  # validates the classes
         self._classes = classes
+        for problem in unsupported_annotations({kind.full_name: kind for kind in found}):
+            warn(problem, stacklevel=1)
         self.active.replace_classes(kinds_in({str(number): cls for number, cls in enumerate(classes)}))
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:

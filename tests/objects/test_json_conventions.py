@@ -233,11 +233,11 @@ def test_an_invalid_argument_has_each_place_and_cause(replica):
     error = call(replica, "echo", file={"size_bytes": 9999, "tags": ["a", "B"]})
     assert {one["place"]: (one["type"], one["context"]) for one in error["errors"]} == {
         "file.sizeBytes": ("less_than_equal", {"le": 4096}),
-        "file.tags[*]": ("string_pattern_mismatch", {"pattern": "^[a-z]+$"}),
+        "file.tags[1]": ("string_pattern_mismatch", {"pattern": "^[a-z]+$"}),
     }
     assert "less_than_equal, le: 4096 - at `file.sizeBytes`" in error["message"]
     error = call(replica, "echo", file={"size_bytes": 1, "tags": ["a", 2]})
-    assert error["errors"] == [{"place": "file.tags[1]", "message": "Expected `str`, got a number"}]
+    assert [(one["place"], one["type"]) for one in error["errors"]] == [("file.tags[1]", "string_type")]
 
 
 def test_an_exception_carries_its_public_attributes(replica):

@@ -267,8 +267,9 @@ class Desk:
         "os.stat('.').st_mode",
     ],
 )
-def test_a_check_is_repeated_as_far_as_all_replicas_agree_on_it(source):
-    desk, booking = Replica(Desk).open(Desk, "a"), Booking(1e99, source)
+def test_before_format_6_a_check_is_repeated_as_far_as_all_replicas_agree_on_it(source):
+    (replica := Replica(Desk)).state_format = 5
+    desk, booking = replica.open(Desk, "a"), Booking(1e99, source)
     booking.until = 0
     desk.book(booking)
     booking.until = -1

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from contextlib import suppress
 from itertools import compress
 from pathlib import Path
 from random import Random
@@ -18,6 +19,7 @@ from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError
 from quorate.objects.calls import decode_calls
+from quorate.objects.checks.declarations import unsupported_annotations
 from quorate.objects.checks.determinism import Finding, examine_files, replicated_classes
 from quorate.objects.checks.outline import module_in
 from quorate.objects.checks.samples import sample_call
@@ -91,10 +93,14 @@ def check(context: click.Context, module: str, quick: bool, directory: Path | No
 
 
 def warnings_of(service: str) -> list[str]:
-    """Return the static-check warnings that `quorate up` prints for a service."""
+    """Return the warnings that `quorate up` prints for a service."""
     if service in BUILT_IN or ":" in service:
         return []
-    return [_line_of(finding) for finding in _examine(path_of(service))[1]]
+    warnings = [_line_of(finding) for finding in _examine(path_of(service))[1]]
+    with suppress(ConfigurationError):  # the caller reports that later, with its context
+        load_service(service)
+        warnings += unsupported_annotations(kinds_in(vars(import_service(service))))
+    return warnings
 
 
 def _state_format_of(directory: Path) -> int:
@@ -157,7 +163,7 @@ def _run(module: str) -> tuple[list[str], list[str]]:
     harmless = calls if exceeded is None else calls[: len(returned)]
     findings = run_twice(module, [operation for operation, _ in harmless], garbage=False) if harmless else []
     problems = list(dict.fromkeys(_describe(calls[min(one.index, _CALLS - 1)][1], one) for one in findings))
-    problems += unsorted_sets(kinds)
+    problems += unsorted_sets(kinds) + unsupported_annotations(kinds)
     if exceeded is not None:
         problems.append(f"{_describe_excess(*calls[len(returned)], exceeded)}; no further calls were made")
     methods = {method.title for kind in kinds.values() if not kind.is_built_in for method in kind.methods.values()}

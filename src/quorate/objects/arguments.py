@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -25,13 +26,13 @@ def read_arguments(
     TypeError if the method does not take them, or whatever a validator raises.
     """
     if type(method) is JsonMethod:
-        return method.read_json(written, stored.scope, is_strict=stored.is_strict), None
-    problem, ticket = "", None
+        return method.read_json(written, stored.scope, stored.enforcement, is_strict=stored.is_strict), None
+    problem, ticket, enforcement = "", None, stored.enforcement
+    read = partial(codec.read_arguments, scope=stored.scope, is_strict=stored.is_strict, validates=enforcement is None)
     if has_types:
-        bound, problem = codec.read_arguments(written, stored.scope, is_strict=stored.is_strict)
+        bound, problem = read(written)
         if type(bound) is dict and WORDS in bound and state_format >= features.OBJECT_INSPECTION:
-            converted = bind_words(method, bound[WORDS], stored.scope)
-            bound, problem = codec.read_arguments(converted, stored.scope, is_strict=stored.is_strict)
+            bound, problem = read(written := msgspec.Raw(bind_words(method, bound[WORDS], stored.scope)))
     else:
         bound = method.read_arguments_format_2(written, stored.history.signatures.get(method.name, ()))
     if has_queue(stored.kind, state_format) and type(bound) is dict and is_ticket(bound.get(TICKET)):
@@ -39,6 +40,8 @@ def read_arguments(
     method.check(bound)
     if problem and stored.is_strict:
         raise TypeError(f"{method.title}: {problem}: does the client use another version of that class?")
+    if enforcement is not None:
+        enforcement.check_arguments(method, bound, bytes(written) if has_types else codec.write(bound))
     if stored.is_lenient:
         bound = {name: method.types.get(name, ANY).adapt(value) for name, value in bound.items()}
     return bound, ticket

@@ -326,9 +326,10 @@ class Kind:
     @cached_property
     def classes(self) -> list[type]:
         """The classes that stored values may have: those in the annotations, and those in the module."""
-        return with_their_fields([*classes_of(self._annotations()), *classes_in(self.names)])
+        return with_their_fields([*classes_of(self.declared_types()), *classes_in(self.names)])
 
-    def _annotations(self) -> list[Type]:
+    def declared_types(self) -> list[Type]:
+        """The types of all fields, parameters and results."""
         methods = self.methods.values()
         return [*self.types.values(), *(one for each in methods for one in (*each.types.values(), each.returns))]
 
@@ -418,7 +419,7 @@ class Kind:
             self.problem,
             [one.shape for one in self.types.values()],
         )
-        if problem := unsorted_dump(classes_of(self._annotations())):
+        if problem := unsorted_dump(classes_of(self.declared_types())):
             raise TypeError(problem)
         for name in self.sorted_maps:
             if not all(issubclass(cls, SORTABLE) for cls in classes_of(self.types[name].parts[:1])):

@@ -22,6 +22,7 @@ from quorate.objects.arguments import read_arguments
 from quorate.objects.calls import JSON_SUFFIX, Call
 from quorate.objects.checks.class_values import Baseline
 from quorate.objects.containers.base import Container
+from quorate.objects.enforcement import Enforcement
 from quorate.objects.evolution.outdated import as_one_call
 from quorate.objects.execution import BYTE_WORK, ROW_WORK, Service
 from quorate.objects.format_2.classes import OF_SERVICE
@@ -186,7 +187,10 @@ def _is_ordinary(stored: StoredClass) -> bool:
 
 
 def _plan(served: Served, stored: StoredClass, method: Method, state_format: int) -> Plan:
-    kind, parameters = stored.kind, _simple_parameters(method)
+    kind, enforcement = stored.kind, stored.enforcement
+    parameters = None if enforcement and enforcement.parameters_of(method) else _simple_parameters(method)
+    checks_fields = enforcement is not None and bool(enforcement.fields) and not method.only_reads
+    simple_fields = [(name, one.hint) for name, one in kind.types.items()]
     is_free = kind.has_simple_fields and state_format < features.UNIFORM_LIMITS  # see `is_exempt`
     arguments, result = stored.codecs_of(method)
     function: Callable[..., Any] = method.run if parameters is None else partial(call_nested, method.function)
@@ -194,9 +198,9 @@ def _plan(served: Served, stored: StoredClass, method: Method, state_format: int
         cls=kind.cls,
         prefix=f"{stored.name}/",
         header=stored.header,
-        simple_fields=[(name, one.hint) for name, one in kind.types.items()] if kind.has_simple_fields else None,
+        simple_fields=simple_fields if kind.has_simple_fields and not checks_fields else None,
         read_fields=partial(_read_fields, stored, method.only_reads),
-        write_fields=partial(_write_fields, served, stored, method.only_reads),
+        write_fields=partial(_write_fields, served, stored, method.only_reads, enforcement if checks_fields else None),
         attach=partial(Entries, stored) if kind.containers else None,
         simple_parameters=parameters,
         read_arguments=partial(_read_arguments, stored, method, arguments, state_format),
@@ -244,7 +248,12 @@ def _read_fields(stored: StoredClass, only_reads: bool, written: bytes) -> Any:
 
 
 def _write_fields(
-    served: Served, stored: StoredClass, only_reads: bool, fields: dict[str, Any], entries: Entries | None
+    served: Served,
+    stored: StoredClass,
+    only_reads: bool,
+    enforcement: Enforcement | None,
+    fields: dict[str, Any],
+    entries: Entries | None,
 ) -> bytes | None:
     owners = Owners()
     if entries is not None:
@@ -262,6 +271,8 @@ def _write_fields(
     written = stored.typed_fields.write(fields, owners)
     if written is None and tuple(fields) == stored.kind.fields:
         written = stored.write(dict(fields), {}, owners).removeprefix(stored.header)
+    if enforcement is not None and written is not None:
+        enforcement.check_fields(fields)
     if stored.kind.module_values:
         stored.kind.module_values.refuse_changes(owners)
     return written

@@ -26,7 +26,7 @@ from quorate.objects.methods import BY_POSITION, Method
 from quorate.objects.served import Served
 from quorate.objects.values import codec
 from quorate.objects.values.display import alternatives, as_json_value, item_types
-from quorate.objects.values.forms import FORMS
+from quorate.objects.values.forms import FORMS, TEXT
 from quorate.objects.values.hints import ANY, Collection, Dictionary, Record, Row, Type
 from quorate.objects.values.instances import ITEMS, MEMBER, Parts, StandIn, layout_of
 from quorate.objects.values.order import sort_key
@@ -96,7 +96,8 @@ class _Arguments:
             return b"{" + _sorted(self._value(key) + self._value(one) for key, one in value.items())
         if isinstance(value, set | frozenset):
             return b"<" + _sorted(map(self._value, value))
-        return b"#%c" % FORMS[kind].tag + b"".join(map(self._value, FORMS[kind].parts(value)))
+        form = FORMS.get(kind, TEXT)
+        return b"#%c" % form.tag + b"".join(map(self._value, form.parts(value)))
 
     def _instance(self, parts: Parts) -> bytes:
         fields = compared_fields(parts.attributes or {})

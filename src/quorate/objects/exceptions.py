@@ -11,10 +11,13 @@ import msgspec
 
 from quorate.errors import MethodFailed
 from quorate.objects.values import codec
+from quorate.objects.values.display import as_json_value
 from quorate.objects.values.from_json import PLACE
+from quorate.objects.values.hints import type_of
 from quorate.objects.values.instances import Parts, layout_of
 from quorate.objects.values.messages import equal_everywhere
-from quorate.objects.values.scopes import ExcludingScope, Scope
+from quorate.objects.values.records import field_annotations
+from quorate.objects.values.scopes import CollectingScope, Scope
 from quorate.objects.values.validation_errors import arguments_of, is_validation_error, validation_error
 
 ORIGIN: Final = "__quorate_origin__"
@@ -26,17 +29,28 @@ HIDES_EXCLUDED: Final = "__quorate_hides_excluded__"
 def write_exception(error: Exception) -> bytes:
     """Encode an exception. A part that cannot be serialized is replaced by the name of its type."""
     layout: Any = layout_of(type(error))
-    scope = ExcludingScope() if vars(error).pop(HIDES_EXCLUDED, False) else None
+    hides_excluded = vars(error).pop(HIDES_EXCLUDED, False)
     name, module, attributes, ((made_from, arguments),) = layout.take_apart(error)
     for mark in (ORIGIN, PLACE):  # a module may raise the same instance again
         vars(error).pop(mark, None)
     sendable = partial(_sendable, error=error)
     attributes = {name: sendable(value) for name, value in (attributes or {}).items()}
     if is_validation_error(name, module):
-        arguments = arguments_of(error, sendable)
+        arguments = arguments_of(error, sendable, is_of_json=PLACE in attributes)
     base = tuple(map(sendable, made_from)), tuple(map(sendable, arguments))
-    written = codec.write((name, module, attributes, base, layout.base.__name__), scope)
-    return written if scope is None else codec.write(codec.read(written, scope))
+    if hides_excluded:
+        hints = field_annotations(type(error))
+        attributes = {name: _public(value, hints.get(name, Any)) for name, value in attributes.items()}
+        base = tuple(map(_public, base[0])), tuple(map(_public, base[1]))
+    return codec.write((name, module, attributes, base, layout.base.__name__))
+
+
+def _public(value: Any, hint: Any = Any) -> Any:
+    """Convert a value that has records like a result. The caller could not, as it lacks their classes."""
+    written = codec.write(value, scope := CollectingScope())
+    if not scope.classes and hint is Any:
+        return value
+    return as_json_value(codec.read(written, Scope()), type_of(hint), classes=scope.classes)
 
 
 def _sendable(value: Any, error: Exception) -> Any:

@@ -443,6 +443,7 @@ class Execution:
             for container in containers:
                 container.flush(owners)
             if not used.is_unassigned or row != used.as_it_was or any(containers):
+                self._check_fields(used.loaded, row)
                 rows.put(used.loaded.key, row)
                 if used.is_new:
                     Names(rows, used.loaded.stored.name).add(used.name)
@@ -451,6 +452,11 @@ class Execution:
                     self._remove_rows(stored, used.loaded.key)
         if self._timer_arguments:
             codec.write(self._timer_arguments, None, owners, "the arguments of a timer")
+
+    def _check_fields(self, loaded: Loaded, row: bytes) -> None:
+        enforcement = loaded.stored.enforcement
+        if enforcement is not None and enforcement.fields and (old := self._rows.get(loaded.key)) != row:
+            enforcement.check_fields(vars(loaded.instance), lambda: loaded.stored.read(old).values if old else {})
 
     def _fields(self, stored: StoredClass, name: str, has_types: bool) -> Any:
         self._used, self.hashes, self._only_reads = {}, {}, False
@@ -526,6 +532,8 @@ class Execution:
         found = method_named(stored.kind.cls, method.__name__)
         bound = found.bind(arguments, named)
         written = found.write_arguments(bound, stored.scope)
+        if stored.enforcement is not None:
+            stored.enforcement.check_arguments(found, bound, written)
         self._timer_arguments.append(bound)
         due = min(max(due, self._context.time + 1), _DUE_MAX)  # not in the past, where it would overtake all others
         life = rows.get(used.loaded.key + timers.LIFE) or next_number(rows, _LIVES)

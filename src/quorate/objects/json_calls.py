@@ -5,6 +5,7 @@ A client calls `deposit.json` instead of `deposit`. Replicas convert, because on
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
@@ -14,6 +15,7 @@ import msgspec
 from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, encode_plain
+from quorate.objects.enforcement import Enforcement
 from quorate.objects.exceptions import HIDES_EXCLUDED, ORIGIN
 from quorate.objects.methods import Method
 from quorate.objects.served import Served
@@ -22,9 +24,11 @@ from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
 from quorate.objects.values.from_json import PLACE, from_json
 from quorate.objects.values.hints import Misfit, type_of
+from quorate.objects.values.pydantic_json import validate_json
 from quorate.objects.values.query import query_value, when_omitted
-from quorate.objects.values.scopes import ExcludingScope, Scope
+from quorate.objects.values.scopes import CollectingScope, Scope
 from quorate.objects.values.validation_errors import is_validation_error, list_errors
+from quorate.objects.values.validators import Validator
 from quorate.objects.words import WORDS, bound_words
 
 READ_ONLY: Final = "*reads"
@@ -42,7 +46,9 @@ class JsonMethod(Method):
         vars(self).update(vars(method))
         self._hides_excluded, self._without_lost_fields = served.hides_excluded, served.without_lost_fields
 
-    def read_json(self, written: msgspec.Raw, scope: Scope, *, is_strict: bool) -> dict[str, Any]:
+    def read_json(
+        self, written: msgspec.Raw, scope: Scope, enforcement: Enforcement | None, *, is_strict: bool
+    ) -> dict[str, Any]:
         """Decode, convert and check the arguments."""
         origin = "arguments"
         try:
@@ -54,16 +60,18 @@ class JsonMethod(Method):
                 raise TypeError(f"{self.title} is not marked with `@quorate.reads`")
             if is_get and WORDS in given and has_feature(features.PLAIN_JSON):
                 given = self._from_query(given[WORDS])
+            convert = partial(self._from_json, enforcement.json_validators_of(self) if enforcement else {})
             if WORDS in given:
                 given = bound_words(self, given[WORDS])
-                bound = given | {name: self._from_word(name, *given[name]) for name in self.types if name in given}
+                bound = given | {one: self._from_word(convert, one, *given[one]) for one in self.types if one in given}
             else:
-                bound = given | {name: self._from_json(name, given[name]) for name in self.types if name in given}
+                bound = given | {name: convert(name, given[name]) for name in self.types if name in given}
             self.check(bound)
             if codec.ATOMS.issuperset(map(type, bound.values())):
                 return bound
-            # The codec applies its limits and validators, as to the arguments of a Python client.
-            return dict(codec.read_arguments(codec.write_arguments(bound, scope), scope, is_strict=is_strict)[0])
+            # The codec applies its limits, as to the arguments of a Python client.
+            encoded = codec.write_arguments(bound, scope)
+            return dict(codec.read_arguments(encoded, scope, is_strict=is_strict, validates=enforcement is None)[0])
         except Exception as error:  # noqa: BLE001 - it is raised again
             refusal = TypeError(f"{self.title}: {error.at('')}") if isinstance(error, Misfit) else error
             if isinstance(error, Misfit) and has_feature(features.PLAIN_JSON):
@@ -89,21 +97,27 @@ class JsonMethod(Method):
             given[name] = query_value(self.types[name], name, texts, values)
         return given
 
-    def _from_json(self, name: str, value: Any) -> Any:
-        if type(value) is self.types[name].hint in codec.ATOMS or (
-            value is None and self.defaults.get(name, ...) is None
-        ):
+    def _from_json(self, validators: dict[str, Validator | None], name: str, value: Any) -> Any:
+        declared, validator = self.types[name], validators.get(name)
+        is_plain = validator is None and type(value) is declared.hint in codec.ATOMS
+        if is_plain or (value is None and self.defaults.get(name, ...) is None):
             return value
-        return from_json(self.types[name], value, name)
+        return validate_json(validator, declared, value, name) if validators else from_json(declared, value, name)
 
-    def _from_word(self, name: str, text: str, value: Any) -> Any:
+    def _from_word(self, convert: Callable[[str, Any], Any], name: str, text: str, value: Any) -> Any:
         """Convert a word's JSON value, or else its text if an annotation asks for that."""
         try:
-            return self._from_json(name, value)
+            return convert(name, value)
         except Misfit:
             if self.types[name].hint is not Any:
                 with suppress(Misfit):
-                    return self._from_json(name, text)
+                    return convert(name, text)
+            raise
+        except ValueError:  # pydantic takes no number for text
+            if type(value) in (dict, list) or not has_feature(features.DECLARED_CHECKS):
+                raise
+            with suppress(Misfit, ValueError):
+                return convert(name, text)
             raise
 
     def run(self, target: Any, bound: dict[str, Any]) -> Any:
@@ -117,11 +131,11 @@ class JsonMethod(Method):
         return result if is_json else call_nested(self._to_json, result)
 
     def _to_json(self, result: Any) -> Any:
+        scope = CollectingScope() if self._hides_excluded else None
         if type(result) not in codec.ATOMS:
-            scope = ExcludingScope() if self._hides_excluded else None
             write = self._without_lost_fields(partial(codec.write, scope=scope))
-            result = codec.read(self.write_result(result, write), scope or NO_CLASSES)
-        return as_json_value(result, self.returns, may_abridge=False, hides_excluded=self._hides_excluded)
+            result = codec.read(self.write_result(result, write), NO_CLASSES)
+        return as_json_value(result, self.returns, may_abridge=False, classes=None if scope is None else scope.classes)
 
 
 def encode_call(kind: str, name: str, method: str, arguments: dict[str, Any]) -> bytes:

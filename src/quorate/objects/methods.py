@@ -16,6 +16,7 @@ from quorate.contract.nesting import call_nested
 from quorate.objects import calls
 from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
+from quorate.objects.values.annotations import with_default
 from quorate.objects.values.hints import ANY, Given, Misfit, Strictly, Type, type_of
 from quorate.objects.values.scopes import Scope
 
@@ -65,6 +66,10 @@ class Method:
         self._names: Final = tuple(self.types)
         self.returns: Final = type_of(hints.get("return", Any), given)
         self.defaults: Final = {one.name: one.default for one in parameters if one.default is not one.empty}
+        self.annotations: Final = {
+            name: with_default(hints.get(name, Any), self.defaults.get(name)) for name in self.types
+        }
+        """The whole annotation of each parameter, with its constraints."""
         self.keywords: Final = tuple(one.name for one in parameters if one.kind is one.KEYWORD_ONLY)
         self.is_decorated: Final = hasattr(function, "__wrapped__") and function.__module__ != "quorate.batteries"
         self._is_generic: Final = bool(given)

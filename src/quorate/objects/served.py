@@ -13,6 +13,7 @@ from quorate.objects.checks.class_values import ClassValues
 from quorate.objects.checks.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
 from quorate.objects.classes import Kind
 from quorate.objects.code.agreed_values import PATCHES
+from quorate.objects.enforcement import Enforcement
 from quorate.objects.evolution.conversions import Stage
 from quorate.objects.evolution.migrations import Catalogue, Declared, Migration, history_of_built_in
 from quorate.objects.permissions import checks_of, kept_by, shortcuts_of
@@ -52,7 +53,7 @@ class Served:
                 stored = StoredClass(kind, name, history_of_built_in(kind), 0, exact, self._in_version, is_neutral=True)
             else:
                 stored = self._in_force(kind, name, is_lenient=is_lenient)
-            self.classes[name] = stored
+            self.classes[name] = self._with_checks(stored)
         self.class_values: Final = ClassValues([one for one in kinds.values() if not (one.is_built_in or is_lenient)])
         self._by_class: Final = {
             one.kind.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
@@ -182,6 +183,11 @@ class Served:
             raise LookupError(f"the service has no replicated class {cls.__name__}: import it in the service's module")
         return self._by_class[cls]
 
+    def _with_checks(self, stored: StoredClass) -> StoredClass:
+        if self.catalogue.version_format < features.DECLARED_CHECKS:
+            return stored
+        return replace(stored, enforcement=Enforcement(stored.kind, stored.scope))
+
     def _in_force(self, kind: Kind, name: str, *, is_lenient: bool) -> StoredClass:
         history = self.catalogue.classes[name]
         stored = StoredClass(kind, name, history, history.level, self.scope, self._in_version, is_lenient)
@@ -199,6 +205,7 @@ class Served:
                 kind = next(filter(None, found), None) or kinds[present.kind.name]
                 is_lenient = migration.version == self.catalogue.lenient
                 earlier = replace(present, version=migration.version, level=migration.level, step=migration.step)
+                earlier = replace(earlier, enforcement=None)  # a violation would make stored data unreadable
                 self._earlier[key] = replace(
                     earlier, kind=kind, scope=self._earlier_scope(kinds), is_lenient=is_lenient, is_migrating=True
                 )

@@ -25,6 +25,7 @@ from quorate.objects.checks.floats import warn_of_floats
 from quorate.objects.classes import Kind, no_field
 from quorate.objects.containers import Log, Map, SortedMap, has_index
 from quorate.objects.containers.base import Container, Contents
+from quorate.objects.enforcement import Enforcement
 from quorate.objects.evolution.conversions import ENTRIES, Conversions, Stage, places_of
 from quorate.objects.evolution.migrations import Declared, History, Migration
 from quorate.objects.evolution.outdated import as_one_call
@@ -36,7 +37,7 @@ from quorate.objects.rows import ChangedRows, Entry, Rows, encode
 from quorate.objects.surroundings import has_feature, surround
 from quorate.objects.values import codec, typed
 from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, type_of
-from quorate.objects.values.instances import ITEMS, MEMBER, UnknownRecord
+from quorate.objects.values.instances import UnknownRecord
 from quorate.objects.values.scopes import Scope
 
 _ROW: Final = b"\x93"
@@ -65,13 +66,6 @@ def shapes_in(row: bytes) -> dict[str, int]:
         return {}
     _, shapes, written = _read_row(row)
     return dict(zip(_read_fields(written), shapes, strict=True))
-
-
-def may_differ_in_one_shape(written: bytes) -> bool:
-    """Whether an encoded value may contain an enum member or a named tuple. A new version can renumber the enum, or
-    reorder a tuple under `Any`, without changing any annotation's checksum.
-    """
-    return encode(MEMBER) in written or encode(ITEMS) in written
 
 
 def with_level(row: bytes, level: int) -> bytes:
@@ -189,6 +183,7 @@ class StoredClass:
     version: str = ""
     step: int = 0
     """Number of annotation changes up to this code version."""
+    enforcement: Enforcement | None = None
 
     @property
     def is_strict(self) -> bool:
@@ -241,7 +236,8 @@ class StoredClass:
     @cached_property
     def _method_codecs(self) -> dict[Method, tuple[typed.TypedCodec, typed.TypedCodec]]:
         compiler, methods = self._compiler, () if self._may_convert else self.kind.methods.values()
-        return {one: (compiler.arguments(one.types, one.defaults), compiler.value(one.returns)) for one in methods}
+        tests = {one: self.enforcement.quick_test_of(one) for one in methods if self.enforcement}
+        return {m: (compiler.arguments(m.types, m.defaults, tests.get(m)), compiler.value(m.returns)) for m in methods}
 
     @cached_property
     def _contents(self) -> dict[str, Contents]:
@@ -256,7 +252,8 @@ class StoredClass:
         contents = Contents(title, key, value, self.scope, self.level, migrate, self.is_lenient, converts, is_migrating)
         stamp, convert = self.conversions.stamp_of(ENTRIES + name, value), partial(self._converted_entry, name, value)
         compiled = typed.NO_CODEC if self._may_convert else self._compiler.value(value)
-        return replace(contents, is_strict=self.is_strict, own_stamp=stamp, convert=convert, typed=compiled)
+        contents = replace(contents, is_strict=self.is_strict, own_stamp=stamp, convert=convert, typed=compiled)
+        return contents if self.enforcement is None else self.enforcement.with_checks(contents, name)
 
     def container(
         self, rows: Rows, key: bytes, name: str, contents: Contents | None = None
@@ -424,7 +421,7 @@ class StoredClass:
         encoding and annotation ids. Each field's history is looked up under *prefix* plus its name.
         """
         missed: dict[Stage, list[str]] = {}
-        stages_since = partial(self.conversions.stages_since, has_names=may_differ_in_one_shape(written))
+        stages_since = partial(self.conversions.stages_since, has_names=codec.may_differ_in_one_shape(written))
         for name in (name for name in stamps if name in types):
             for stage in dict.fromkeys(stages_since(stamps[name], prefix + name, types[name])):
                 missed.setdefault(stage, []).append(name)
@@ -532,7 +529,7 @@ class StoredClass:
         if not isinstance(found, Mapping if isinstance(container, Map) else list | tuple | deque | AbstractSet):
             return row
         contents = replace(self._contents[name], value=ANY, migrations=level, migrate=None, converts=False)
-        contents = replace(contents, own_stamp=None, convert=None)
+        contents = replace(contents, own_stamp=None, convert=None, check=None, key_check=None)
         changed = ChangedRows(rows)
         container.attach(changed, _prefix_of(key, name), replace(contents, is_migrating=False))
         if isinstance(found, Mapping):
@@ -561,7 +558,7 @@ class StoredClass:
         stamps = [
             one.stamp for one in self.history.annotations.get(ENTRIES + name, ()) if one.first.step <= version.step
         ]
-        if entry.stamp and [entry.stamp[1]] == stamps[-1:] and not may_differ_in_one_shape(bytes(entry.value)):
+        if entry.stamp and [entry.stamp[1]] == stamps[-1:] and not codec.may_differ_in_one_shape(bytes(entry.value)):
             return entry
         return self.in_version(self, version, partial(StoredClass._completed_entry, name=name, entry=entry))  # type: ignore[no-any-return]
 

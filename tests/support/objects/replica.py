@@ -81,5 +81,6 @@ class Replica:
 
 def call_json(replica: Replica, cls: type, method: str, /, **arguments: Any) -> Any:
     """Call a method of the object "a" as the gateway does. Return its result, or its exception as JSON."""
-    told = decode_answer(replica.ask(encode_call(cls.__name__, "a", f"{method}.json", arguments), False))
+    called = method if method.startswith("*") else f"{method}.json"
+    told = decode_answer(replica.ask(encode_call(cls.__name__, "a", called, arguments), False))
     return codec.read(told.values[0], NO_CLASSES) if isinstance(told, Returned) else describe_error(told)

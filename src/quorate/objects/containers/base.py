@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from operator import is_
 from typing import Any, Final, Self
 
@@ -21,6 +21,7 @@ from quorate.objects.evolution.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
 from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
+from quorate.objects.values.constraints import Check
 from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, classes_of, type_of
 from quorate.objects.values.scopes import OpenScope, Scope
 from quorate.objects.values.typed import NO_CODEC, UNHANDLED, TypedCodec
@@ -63,6 +64,9 @@ class Contents:
     """The fast compiled codec, which is tried first. `read` and `write` use the general one, which can run user
     code.
     """
+    check: Check | None = None
+    """What a changed entry must satisfy beyond its type (`objects.enforcement`)."""
+    key_check: Check | None = None
 
     @cached_property
     def stamp(self) -> tuple[int, int]:
@@ -212,6 +216,8 @@ class Container:
                 continue
             is_forced = not only_changes and (place in current or not has_feature(features.READS_NEVER_WRITE))
             if is_forced or entry.stamp == NEW or not self._means_the_same(entry, written):
+                if (check := contents.check) is not None and not check.passes(value):
+                    check.enforce(value, None if entry.stamp == NEW else partial(contents.try_to_read, entry))
                 entry.value, entry.stamp = raw, stamp
                 self._put(place, entry)
 

@@ -268,6 +268,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         is_copy = contents.key is VARIABLE or contents.is_lenient or not self.is_attached
         if written and not is_copy and codec.may_change(key):
             raise TypeError(f"a key of {contents.title} can be changed in place, which would be lost: make it frozen")
+        if contents.key_check is not None and not contents.key_check.passes(key):
+            contents.key_check.enforce(key)
         if head.last is None:
             head.first, head.prefix = place, new_prefix(self._rows)
         self._link(head, head.last, after=place)

@@ -10,14 +10,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from quorate import features
+from quorate.objects.checks.declarations import unsupported_annotations
 from quorate.objects.classes import Kind
 from quorate.objects.evolution.fingerprints import name_of_migration
 from quorate.objects.evolution.losses import hidden_by_properties
 from quorate.objects.evolution.migrations import Catalogue, History, likely_mistakes, updated
 from quorate.objects.evolution.near_misses import misplaced
 from quorate.objects.evolution.record_changes import RecordChange, record_changes
+from quorate.objects.values.annotations import excluded_fields
 from quorate.objects.values.hints import classes_of
-from quorate.objects.values.records import excluded_fields
 from quorate.objects.values.scopes import Renamed
 
 _OLD_RULES: Final = (
@@ -49,6 +50,7 @@ def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, sta
     in_force = [name for name, one in before.classes.items() if one.declared and one.declared.version == before.version]
     changes = [f"{name}: class removed" for name in in_force if name not in own]
     warnings, losses, unreadable = misplaced(list(own.values())), list[str](), list[str]()
+    warnings += unsupported_annotations(kinds)
     for name, kind in own.items():
         if name not in in_force:
             changes.append(f"{name}: class added")

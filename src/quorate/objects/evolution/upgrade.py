@@ -17,8 +17,9 @@ from quorate.objects.descriptors import unreadable
 from quorate.objects.evolution.migrations import Migration
 from quorate.objects.methods import finish
 from quorate.objects.rows import ChangedRows, Rows
-from quorate.objects.stored import Fields, StoredClass, has_types, may_differ_in_one_shape, shapes_in, with_level
+from quorate.objects.stored import Fields, StoredClass, has_types, shapes_in, with_level
 from quorate.objects.values import codec
+from quorate.objects.values.codec import may_differ_in_one_shape
 from quorate.objects.values.hints import Misfit
 from quorate.objects.values.instances import UnknownRecord
 

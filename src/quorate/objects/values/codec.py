@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from copy import deepcopy
 from math import nan
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.msgpack import Ext
@@ -23,6 +23,7 @@ from quorate.objects.rows import encode
 from quorate.objects.values.forms import AGAIN, BY_TAG, FORMS, INSTANCE, TEXT, pairs_in_a_row
 from quorate.objects.values.instances import (
     EXTRA,
+    ITEMS,
     MEMBER,
     Layout,
     Parts,
@@ -151,31 +152,57 @@ def read_answer(
     return value, reader.misfit or (reader.unknown if reader.unknown and not is_as_declared(value) else "")
 
 
-def read_arguments(written: bytes | msgspec.Raw, scope: Scope, *, is_strict: bool = True) -> tuple[Any, str]:
+class Decoded(NamedTuple):
+    """An instance in a decoded value."""
+
+    layout: Layout
+    made: Any
+    missing: list[str]
+    """The fields that were not encoded, and have got their defaults."""
+
+
+def read_with_records(written: bytes, scope: Scope) -> tuple[Any, list[Decoded]]:
+    """Decode a value, and list its instances of known classes, each after those inside it."""
+    records: list[Decoded] = []
+    return _Reader(scope, records=records).read(written), records
+
+
+def read_arguments(
+    written: bytes | msgspec.Raw, scope: Scope, *, is_strict: bool = True, validates: bool = True
+) -> tuple[Any, str]:
     """Decode a client's arguments, and return (value, error message) like `read_and_judge`.
 
-    A client can bypass constructors, so their checks are rerun on a copy. With *is_strict*, a record with a renamed
-    field is a mismatch. Raises TypeError for malformed bytes, or whatever the checks raise.
+    A client can bypass constructors, so *validates* reruns their checks on a copy. With *is_strict*, a record with a
+    renamed field is a mismatch. Raises TypeError for malformed bytes, or whatever the checks raise.
     """
-    reader = _Reader(scope, _REPEATED_MAX, refuses_renames=is_strict)
+    records: list[Decoded] = []
+    reader = _Reader(scope, _REPEATED_MAX, refuses_renames=is_strict, records=records if validates else None)
     value = reader.read(written)
-    if reader.to_validate:
-        for layout, made, missing in reader.to_validate:
-            _check_argument(layout, made, missing if is_strict else [])
+    if records := [one for one in records if one.layout.validate is not None]:
+        for record in records:
+            check_record(record if is_strict else record._replace(missing=[]), validate)
         value = _Reader(scope).read(written)
     return value, reader.problem
 
 
-def _check_argument(layout: Layout, made: Any, missing: list[str]) -> None:
-    """Rerun the constructor's checks on a record argument. The *missing* fields, which an older client omitted, get
-    their defaults, so raise TypeError if the checks compute other values for them.
+def check_record(record: Decoded, check: Callable[[Layout, Any, list[str]], Any]) -> None:
+    """Rerun the constructor's checks on a record. The missing fields, which an older client omitted, get their
+    defaults, so raise TypeError if the checks compute other values for them.
     """
+    layout, made, missing = record
     defaults = {name: write(getattr(made, name)) for name in missing}
-    checked = validate(layout, made, missing)
+    checked = check(layout, made, missing)
     for name in (name for name in missing if write(getattr(checked, name)) != defaults[name]):
         raise TypeError(
             f"an argument lacks `{layout.name}.{name}`, which its constructor computes: give the client this version"
         )
+
+
+def may_differ_in_one_shape(written: bytes) -> bool:
+    """Whether an encoded value may contain an enum member or a named tuple. A new version can renumber the enum, or
+    reorder a tuple under `Any`, without changing any annotation's checksum.
+    """
+    return encode(MEMBER) in written or encode(ITEMS) in written
 
 
 def mutables_in(value: Any) -> list[Any]:
@@ -369,7 +396,13 @@ class _Reader:
     """Rebuilds a value from decoded msgpack data."""
 
     def __init__(
-        self, scope: Scope, repeated_max: int | None = None, *, is_plain: bool = False, refuses_renames: bool = False
+        self,
+        scope: Scope,
+        repeated_max: int | None = None,
+        *,
+        is_plain: bool = False,
+        refuses_renames: bool = False,
+        records: list[Decoded] | None = None,
     ) -> None:
         self._scope = scope
         self._refuses_renames = refuses_renames
@@ -379,8 +412,7 @@ class _Reader:
         """The mutable values decoded so far, each with its number of parts."""
         self._parts = 0
         self._repeated = 0
-        self.to_validate: list[tuple[Layout, Any, list[str]]] = []
-        """The records to validate, each with the fields that were not sent."""
+        self._records = records
         self.problem = ""
         self.misfit = ""
         self.unknown = ""
@@ -498,10 +530,11 @@ class _Reader:
                 self.problem = self.problem or f"a `{parts.name}` is of a class that the service no longer has"
                 unknown.later_names = later
             return unknown
-        if self._repeated_max is not None and layout.validate is not None:
-            sent = {*(attributes := parts.attributes or {}), *(attributes.get(EXTRA) or ())}
+        if self._records is not None:
+            attributes = parts.attributes or {}
+            sent = {*attributes, *(() if layout.validate is None else attributes.get(EXTRA) or ())}
             missing = [] if parts.base else [name for name in layout.fields if name not in sent]
-            self.to_validate.append((layout, made, missing))
+            self._records.append(Decoded(layout, made, missing))
         return made
 
 

@@ -19,22 +19,37 @@ import msgspec
 
 from quorate import features
 from quorate.objects.surroundings import has_feature
-from quorate.objects.values.hints import ANY, Choice, Collection, Constrained, Dictionary, Either, Record, Row, Type
-from quorate.objects.values.instances import StandIn, member_name, plain
-from quorate.objects.values.records import excluded_fields
+from quorate.objects.values.annotations import excluded_fields, field_hints, is_pydantic_class, sent_as_any
+from quorate.objects.values.hints import (
+    ANY,
+    Choice,
+    Collection,
+    Constrained,
+    Dictionary,
+    Either,
+    Record,
+    Row,
+    Type,
+    record_of,
+)
+from quorate.objects.values.instances import StandIn, generic_origin_of, member_name, plain
+from quorate.objects.values.records import allows_extras
 from quorate.objects.values.texts import has_text_form, text_of
+
+Classes = Mapping[tuple[str, str], type]
+"""Classes by name and module."""
 
 _NODES_MAX: Final = 1_000_000
 _INTEGER_BITS_MAX: Final = 4096
 """Maximum bits of an integer shown in decimal; Python refuses much longer ones."""
 
 
-def as_json_value(value: Any, declared: Type = ANY, *, may_abridge: bool = True, hides_excluded: bool = False) -> Any:
+def as_json_value(value: Any, declared: Type = ANY, *, may_abridge: bool = True, classes: Classes | None = None) -> Any:
     """Convert a value that was decoded without its classes. Records become objects, and enum members their names.
 
-    Parts beyond the first million become "...", or raise ValueError unless *may_abridge*. *hides_excluded* leaves out
-    the members of a `TypedDict` that have `exclude=True`: only its declared type knows them."""
-    return _Converter(may_abridge, hides_excluded).convert(value, declared)
+    Parts beyond the first million become "...", or raise ValueError unless *may_abridge*. Given the *classes* of
+    its records, each shows only the fields that pydantic would send, wherever it is."""
+    return _Converter(may_abridge, classes).convert(value, declared)
 
 
 def as_text(value: Any) -> str:
@@ -66,8 +81,9 @@ def tag_of(record: Record) -> tuple[str, str | int]:
 class _Converter:
     """Converts values, with bounded expansion of shared or cyclic parts."""
 
-    def __init__(self, may_abridge: bool, hides_excluded: bool) -> None:
-        self._may_abridge, self._hides_excluded = may_abridge, hides_excluded
+    def __init__(self, may_abridge: bool, classes: Classes | None) -> None:
+        self._may_abridge, self._classes = may_abridge, classes
+        self._is_in_model = False
         self._ancestors: set[int] = set()
         self._nodes = 0
 
@@ -89,7 +105,7 @@ class _Converter:
         if isinstance(value, StandIn):
             return member_name(value) or self._instance(value, [one for one in options if isinstance(one, Record)])
         if isinstance(value, Mapping):
-            for cls in (one.cls for one in options if self._hides_excluded and isinstance(one, Record)):
+            for cls in (one.cls for one in options if self._classes is not None and isinstance(one, Record)):
                 hidden = excluded_fields(cls) if issubclass(cls, dict) else ()
                 value = {key: one for key, one in value.items() if key not in hidden}
             return self._mapping(value, next((one for one in options if isinstance(one, Dictionary | Record)), ANY))
@@ -102,8 +118,32 @@ class _Converter:
     def _instance(self, value: StandIn, records: list[Record]) -> Any:
         parts = value.parts
         own = next((one for one in records if one.cls.__qualname__ == parts.name), None)
-        converted = self.convert(parts.base[0] if parts.base else dict(plain(parts)), own or ANY)
-        return dict([tag_of(own)]) | converted if own and len(records) > 1 and not parts.base else converted
+        if parts.base:
+            return self.convert(parts.base[0], own or ANY)
+        if (cls := (self._classes or {}).get((parts.name, parts.module))) is None:
+            converted = self.convert(dict(plain(parts)), own or ANY)
+        else:
+            own = own or self._declared_base(cls, records)
+            converted = self._public_fields(dict(plain(parts)), cls, own or record_of(cls))
+        return dict([tag_of(own)]) | converted if own and len(records) > 1 else converted
+
+    def _declared_base(self, cls: type, records: list[Record]) -> Record | None:
+        """The nearest base class that the annotation names, where pydantic would send only that class's fields."""
+        declared = {
+            generic_origin_of(one.cls) or one.cls: one for one in records if one.cls.__module__ != "pydantic.main"
+        }
+        is_pydantics = self._is_in_model or is_pydantic_class(cls)
+        return next((declared[base] for base in cls.__mro__ if base in declared and is_pydantics), None)
+
+    def _public_fields(self, fields: dict[str, Any], cls: type, record: Record) -> dict[str, Any]:
+        hidden = excluded_fields(cls) | excluded_fields(record.cls) | (field_hints(cls).keys() - record.fields.keys())
+        if cls is not record.cls and not allows_extras(record.cls):
+            hidden |= fields.keys() - record.fields.keys()
+        types = {name: one for name, one in record.fields.items() if name not in sent_as_any(record.cls)}
+        outer, self._is_in_model = self._is_in_model, self._is_in_model or is_pydantic_class(cls)
+        shown = {name: self.convert(one, types.get(name, ANY)) for name, one in fields.items() if name not in hidden}
+        self._is_in_model = outer
+        return shown
 
     def _mapping(self, value: Mapping[Any, Any], declared: Type) -> Any:
         of_key, of_value = declared.parts or (ANY, ANY)

@@ -78,7 +78,7 @@ _JSON_NAMES: Final = {str: "a string", list: "an array", dict: "an object", bool
 
 def from_json(declared: Type, value: Any, path: str) -> Any:
     """Convert parsed JSON, whose fractions are `Decimal`. Raises Misfit, or what a record's constructor raises."""
-    return _Reader().convert(declared, value, path)
+    return Reader().convert(declared, value, path)
 
 
 def required_fields(record: Record) -> list[str]:
@@ -88,11 +88,14 @@ def required_fields(record: Record) -> list[str]:
     return [name for name, make in layout.fields.items() if make is None and name in constructor_parameters(record)]
 
 
-class _Reader:
+class Reader:
+    """Converts one argument, within the limits of its size and depth."""
+
     def __init__(self) -> None:
         self._steps = self._depth = 0
 
     def convert(self, declared: Type, value: Any, path: str) -> Any:
+        """Convert the part of the argument at *path*."""
         self._steps += 1
         if self._steps > _STEPS_MAX:
             raise ValueError(f"an argument has more than {_STEPS_MAX:,} parts: send it in several calls")
@@ -128,7 +131,7 @@ class _Reader:
         if type(value) is list:
             return [self.convert(ANY, item, f"{path}[{index}]") for index, item in enumerate(value)]
         if type(value) is dict:
-            return {name: self.convert(ANY, item, f"{path}.{name}") for name, item in _members(value, path)}
+            return {name: self.convert(ANY, item, f"{path}.{name}") for name, item in members_of(value, path)}
         if type(value) is not Decimal:
             return value
         printed = Decimal(repr(float(value)))
@@ -140,7 +143,7 @@ class _Reader:
         """Prefer the value's own type, so that nothing is converted needlessly. Of records, only one may fit."""
         options = [one for one in declared.parts if value is None or one.name != "None"]
         options.sort(key=lambda one: alternatives(one)[0].hint is not type(value))
-        named = [one for one in options if isinstance(one, Record) and _has_tag(one, value)]
+        named = [one for one in options if isinstance(one, Record) and has_tag(one, value)]
         records, misfits = {}, []
         for option in named or options:
             try:
@@ -162,7 +165,7 @@ class _Reader:
         cls: Any = declared.cls
         if isinstance(declared, Dictionary) and type(value) is dict:
             of_key, of_value = declared.parts
-            members = ((name, item, f"{path}.{name}") for name, item in _members(value, path))
+            members = ((name, item, f"{path}.{name}") for name, item in members_of(value, path))
             items = [(self.convert(of_key, name, at), self.convert(of_value, item, at)) for name, item, at in members]
         elif type(value) is list:
             each = Row(tuple, tuple, declared.parts) if isinstance(declared, Dictionary) else declared.parts[0]
@@ -182,24 +185,24 @@ class _Reader:
             raise Misfit(f"An item cannot be a key of `{declared.name}`", path) from None
 
     def _record(self, record: Record, value: Any, path: str) -> Any:
-        has_tag, types = _has_tag(record, value), record.fields
-        if type(value) is list and _is_array_like(record) and len(value) - has_tag <= len(types):
-            value = dict(zip(types, value[has_tag:], strict=False))
+        is_tagged, types = has_tag(record, value), record.fields
+        if type(value) is list and _is_array_like(record) and len(value) - is_tagged <= len(types):
+            value = dict(zip(types, value[is_tagged:], strict=False))
         if type(value) is not dict:
             raise _unexpected(record, value, path)
         fields: dict[str, Any] = {}
         aliases, is_plain = _aliases(record), has_feature(features.PLAIN_JSON)
         # An alias may be another field's name, so the other members decide which spelling an object uses.
         uses_aliases = is_plain and any(aliases.get(given) and given not in types for given in value)
-        for given, item in _members(value, path):
+        for given, item in members_of(value, path):
             name = given if given in types and not uses_aliases else aliases.get(given, given)
-            if name is None or (has_tag and given == tag_of(record)[0]):
+            if name is None or (is_tagged and given == tag_of(record)[0]):
                 continue
             if name in fields and is_plain:
                 raise Misfit(f"The field {name} is given twice", f"{path}.{given}")
             if name not in types and not allows_extras(record.cls):
                 raise Misfit(f"{record.name} has only these fields: {', '.join(types)}", f"{path}.{given}")
-            fields[name] = self.convert(types.get(name, ANY), item, f"{path}.{given}")
+            fields[name] = self._field(record, name, item, f"{path}.{given}")
         for name in (name for name in required_fields(record) if name not in fields):
             raise Misfit(f"Missing required field of {record.name}", f"{path}.{name}")
         try:
@@ -210,6 +213,9 @@ class _Reader:
                 vars(error)[PLACE] = path, None
             raise
 
+    def _field(self, record: Record, name: str, value: Any, path: str) -> Any:
+        return self.convert(record.fields.get(name, ANY), value, path)
+
 
 def _aliases(record: Record) -> abc.Mapping[str, str | None]:
     if (is_model(record.cls) or is_pydantic_dataclass(record.cls)) and has_feature(features.PLAIN_JSON):
@@ -217,7 +223,8 @@ def _aliases(record: Record) -> abc.Mapping[str, str | None]:
     return dict(zip(getattr(record.cls, "__struct_encode_fields__", ()), record.fields, strict=False))
 
 
-def _members(value: dict[Any, Any], path: str) -> abc.ItemsView[str, Any]:
+def members_of(value: dict[Any, Any], path: str) -> abc.ItemsView[str, Any]:
+    """The members of a JSON object."""
     if not all(type(name) is str for name in value):  # another key's text may differ between replicas
         raise Misfit("Expected JSON", path)
     return value.items()
@@ -227,7 +234,8 @@ def _is_array_like(record: Record) -> bool:
     return issubclass(record.cls, tuple) or getattr(getattr(record.cls, "__struct_config__", None), "array_like", False)
 
 
-def _has_tag(record: Record, value: Any) -> bool:
+def has_tag(record: Record, value: Any) -> bool:
+    """Whether a JSON value says that it is of this class."""
     field, tag = tag_of(record)
     if type(value) is list:
         return (

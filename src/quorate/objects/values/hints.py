@@ -26,7 +26,7 @@ import msgspec
 from quorate.objects.values import codec
 from quorate.objects.values.forms import FORMS
 from quorate.objects.values.instances import MEMBER, Layout, Parts, StandIn, layout_of, parts_of
-from quorate.objects.values.records import field_annotations, is_model
+from quorate.objects.values.records import field_annotations, is_model, is_typed_dict
 from quorate.objects.values.scopes import Scope
 
 _BINARY: Final = (bytes, bytearray, memoryview)
@@ -360,7 +360,7 @@ class Record(Type):
     def __init__(self, hint: Any, cls: type, given: Given) -> None:
         super().__init__(hint, cls.__name__)
         self.cls: Final[Any] = cls
-        self._layout: Final[Layout | None] = None if _is_typed_dict(cls) else layout_of(cls)
+        self._layout: Final[Layout | None] = None if is_typed_dict(cls) else layout_of(cls)
         self.given: Final = given
 
     @cached_property
@@ -481,10 +481,6 @@ def _names_an_enum(hint: Any) -> bool:
     return isinstance(hint, EnumType) or any(map(_names_an_enum, get_args(hint)))
 
 
-def _is_typed_dict(cls: type) -> bool:
-    return issubclass(cls, dict) and hasattr(cls, "__required_keys__")
-
-
 record_of: Final[Callable[[type], Record]] = cache(lambda cls: Record(cls, cls, {}))
 """The type of a record without type arguments."""
 
@@ -515,7 +511,7 @@ def type_of(hint: Any, given: Given | None = None) -> Type:
 
 def _of_class(hint: Any, cls: type, parts: tuple[Type, ...]) -> Type:
     layout = layout_of(cls)
-    if _is_typed_dict(cls) or (layout is not None and (layout.base is None or layout.fields)):
+    if is_typed_dict(cls) or (layout is not None and (layout.base is None or layout.fields)):
         variables = getattr(cls, "__parameters__", ())
         return Record(hint, cls, dict(zip(variables, parts, strict=False))) if parts else record_of(cls)
     is_generic = hasattr(cls, "__class_getitem__") and (cls in FORMS or cls is list or cls.__module__ == abc.__name__)

@@ -27,10 +27,12 @@ from quorate.objects.values.records import (
     allows_extras,
     class_variables_of,
     fields_of,
+    has_init_variables,
     is_constant,
     is_frozen,
     is_model,
     namespace_of,
+    post_init_of,
     private_maker,
 )
 
@@ -355,16 +357,11 @@ class Layout:
 
     @cached_property
     def validate(self) -> Callable[..., object] | None:
-        """The function that repeats the constructor's checks, if there are any. It may modify the instance."""
+        """The function that repeats the constructor's checks before state format 6. It may modify the instance."""
         cls = self.cls
         if is_model(cls):  # `FutureDatetime` and its like read the clock in compiled code
             return None if "'now_op'" in repr(cls.__pydantic_core_schema__) else _validate_model
-        has_init_variables = len(getattr(cls, "__dataclass_fields__", ())) > len(self.fields) and any(
-            field._field_type.name == "_FIELD_INITVAR" for field in cls.__dataclass_fields__.values()
-        )
-        if has_init_variables:
-            return None
-        return getattr(cls, "__post_init__", None) or getattr(cls, "__attrs_post_init__", None)
+        return None if has_init_variables(cls) else post_init_of(cls)
 
 
 def _layout_of(cls: type[Any]) -> Layout | None:

@@ -16,6 +16,7 @@ from enum import Enum, Flag
 from typing import Annotated, Any, Final, get_args, get_origin
 from uuid import UUID
 
+from quorate.objects.values.annotations import excluded_fields, is_pydantic_class
 from quorate.objects.values.display import alternatives, as_json_value, is_text, tag_of
 from quorate.objects.values.from_json import TEXT_FORMS, constructor_parameters, required_fields
 from quorate.objects.values.hints import (
@@ -33,7 +34,7 @@ from quorate.objects.values.hints import (
 )
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.query import is_repeated, single_word, without_none
-from quorate.objects.values.records import allows_extras, excluded_fields, field_annotations
+from quorate.objects.values.records import allows_extras, field_annotations, input_names
 from quorate.objects.values.texts import is_text_class, parser_of
 
 Schema = dict[str, Any]
@@ -181,7 +182,9 @@ class Schemas:
             if is_tagged:
                 member, tag = tag_of(record)
                 fields[member], required = _PLAIN[type(tag)] | {"enum": [tag]}, [*required, member]
-            required = [name for name in required if name in fields]
+            aliases = _ambiguous_aliases(record) if self._hides_excluded and not is_result else {}
+            required = [aliases.get(name) or name for name in required if name in fields]
+            fields = {aliases.get(name) or name: schema for name, schema in fields.items()}
             return object_schema(fields, required, is_open=is_result or allows_extras(record.cls))
 
         is_tagged &= not issubclass(record.cls, (tuple, dict) if is_result else tuple)
@@ -209,6 +212,12 @@ class Schemas:
 
         identity = cls, name, *type_arguments
         return self._references.get(identity) or add_component(self.components, name, described)
+
+
+def _ambiguous_aliases(record: Record) -> dict[str, str | None]:
+    """A pydantic class's aliases if one is the name of another field, since it would be read as that alias."""
+    aliases = input_names(record.cls) if is_pydantic_class(record.cls) else {}
+    return aliases if any(alias != name and alias in record.fields for name, alias in aliases.items()) else {}
 
 
 def _any_of(schemas: Iterable[Schema]) -> Schema:

@@ -65,7 +65,11 @@ def _text_or_value(declared: Type, text: str, value: Any) -> Any:
     only = single_word(declared)
     if isinstance(only, Scalar) and issubclass(only.hint, str) and _fits(only, text):
         return text
-    return text if declared.hint is not Any and not _fits(declared, value) and _fits(declared, text) else value
+    return text if declared.hint is not Any and _fits_only_as_text(declared, text, value) else value
+
+
+def _fits_only_as_text(declared: Type, text: str, value: Any) -> bool:
+    return _fits(declared, text) and not _fits(declared, value)  # in this order, no record is made needlessly
 
 
 def _fits(declared: Type, value: Any) -> bool:

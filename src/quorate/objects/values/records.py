@@ -7,8 +7,8 @@ import inspect
 import sys
 from collections.abc import Callable
 from copy import deepcopy
-from functools import cache, partial
-from typing import Annotated, Any, Final, NotRequired, Required, get_args, get_origin, get_type_hints
+from functools import partial
+from typing import Annotated, Any, get_type_hints
 
 import msgspec
 
@@ -16,6 +16,11 @@ import msgspec
 def is_model(cls: type[Any]) -> bool:
     """Whether *cls* is a pydantic model. Works without pydantic installed."""
     return hasattr(cls, "__pydantic_fields_set__") and hasattr(cls, "model_validate")
+
+
+def is_root_model(cls: type[Any]) -> bool:
+    """Whether *cls* is a pydantic model that stands for its one field, `root`."""
+    return bool(getattr(cls, "__pydantic_root_model__", False))
 
 
 def allows_extras(cls: type[Any]) -> bool:
@@ -28,21 +33,19 @@ def is_pydantic_dataclass(cls: type[Any]) -> bool:
     return dataclasses.is_dataclass(cls) and "__pydantic_validator__" in vars(cls)
 
 
-def _excluded_fields(cls: type[Any]) -> frozenset[str]:
-    declared = [*getattr(cls, "__pydantic_fields__", {}).items()]
-    declared += ((one.name, one.default) for one in getattr(cls, "__dataclass_fields__", {}).values())
-    declared += ((name, one) for name, hint in field_annotations(cls).items() for one in _metadata_of(hint))
-    return frozenset(name for name, one in declared if type(one).__name__ == "FieldInfo" and one.exclude)
+def is_typed_dict(cls: type[Any]) -> bool:
+    """Whether *cls* is a `TypedDict` of `typing` or `typing_extensions`."""
+    return issubclass(cls, dict) and hasattr(cls, "__required_keys__")
 
 
-excluded_fields: Final[Callable[[type], frozenset[str]]] = cache(_excluded_fields)
-"""The fields that pydantic keeps out of a record's JSON. A plain record inside a model may declare them too."""
+def has_init_variables(cls: type[Any]) -> bool:
+    """Whether a dataclass's constructor takes values that its instances do not keep."""
+    return any(one._field_type.name == "_FIELD_INITVAR" for one in getattr(cls, "__dataclass_fields__", {}).values())
 
 
-def _metadata_of(hint: Any) -> tuple[Any, ...]:
-    while get_origin(hint) in (Required, NotRequired):
-        (hint,) = get_args(hint)
-    return tuple(getattr(hint, "__metadata__", ()))
+def post_init_of(cls: type[Any]) -> Callable[[Any], object] | None:
+    """The hook that a record's generated constructor calls, if any."""
+    return getattr(cls, "__post_init__", None) or getattr(cls, "__attrs_post_init__", None)
 
 
 def field_aliases(cls: type[Any]) -> dict[str, str | None]:
@@ -70,7 +73,7 @@ def input_names(cls: type[Any]) -> dict[str, str | None]:
 def field_annotations(cls: type[Any]) -> dict[str, Any]:
     """The annotations of a record's fields, with their metadata. A pydantic `Field` counts as metadata."""
     if is_model(cls):
-        return {name: Annotated[field.annotation, field] for name, field in cls.__pydantic_fields__.items()}
+        return {name: Annotated[one.annotation, one] for name, one in getattr(cls, "__pydantic_fields__", {}).items()}
     try:
         return get_type_hints(cls, localns={cls.__name__: cls}, include_extras=True)
     except (NameError, TypeError):  # as for names that only a type checker imports

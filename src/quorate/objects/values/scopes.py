@@ -13,7 +13,7 @@ from types import ModuleType
 from typing import Any, Final
 
 from quorate.objects.values.instances import Layout, Parts, defines_equality, generic_origin_of, layout_of, module_of
-from quorate.objects.values.records import excluded_fields, namespace_of
+from quorate.objects.values.records import namespace_of
 
 _EXACT: Final = " (of another module)"
 """Suffix of a class name that restricts the lookup to the named module."""
@@ -74,6 +74,10 @@ class Scope:
         self.flags: Final[set[Layout]] = set()
         for cls in classes:
             self.add(cls)
+
+    def __iter__(self) -> Iterator[Layout]:
+        """Iterate over the layouts of the registered classes."""
+        return (layout for known in self._known.values() for layout in known.values())
 
     def add(self, cls: type) -> None:
         """Register a class, unless one with its name and module is registered."""
@@ -153,23 +157,16 @@ class MarkingScope(Scope):
         return any(len(homes) > 1 for homes in self._homes.values()) or any(":" in name for name in self.renamed)
 
 
-class ExcludingScope(Scope):
-    """A scope without classes. What is encoded and then decoded with it loses the fields with `exclude=True`."""
+class CollectingScope(Scope):
+    """A scope that admits every class that is being encoded, and keeps it."""
 
     def __init__(self) -> None:
         super().__init__()
-        self._excluded: Final[dict[tuple[str, str], frozenset[str]]] = {}
+        self.classes: Final[dict[tuple[str, str], type]] = {}
 
     def admit(self, layout: Layout) -> None:
-        """Note the excluded fields of a class that is being encoded."""
-        if (key := (layout.name, layout.module)) not in self._excluded:
-            self._excluded[key] = excluded_fields(layout.cls)
-
-    def of_stand_in(self, parts: Parts) -> Parts:
-        """Return the parts without the excluded fields."""
-        if not (excluded := self._excluded.get((parts.name, parts.module))):
-            return parts
-        return parts._replace(attributes={k: v for k, v in (parts.attributes or {}).items() if k not in excluded})
+        """Record the class by its name and module."""
+        self.classes[layout.name, layout.module] = layout.cls
 
 
 class NotingScope(Scope):

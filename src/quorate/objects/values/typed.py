@@ -160,8 +160,10 @@ class Compiler:
         schema = cast(Any, TypedDict)("Fields", {name: one.schema for name, one in fields.items()})
         return TypedCodec(_fields(fields, has_schema=True), msgspec.msgpack.Decoder(schema).decode)
 
-    def arguments(self, types: Mapping[str, Type], defaults: Mapping[str, Any]) -> TypedCodec:
-        """The codec that reads a method's arguments by name."""
+    def arguments(
+        self, types: Mapping[str, Type], defaults: Mapping[str, Any], passes: Callable[[Any], bool] | None = None
+    ) -> TypedCodec:
+        """The codec that reads a method's arguments by name, if they pass the test."""
         parameters, required = self._arguments.of_all(types), types.keys() - defaults.keys()
 
         def lift(node: Any) -> Any:
@@ -170,7 +172,7 @@ class Compiler:
             for name, part in node.items():
                 if type(part) not in parameters[name].atoms:
                     node[name] = parameters[name].lift(part)
-            return node
+            return node if passes is None or passes(node) else _unsupported()
 
         return TypedCodec(_Converter(lift=lift))
 

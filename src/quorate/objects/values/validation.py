@@ -1,4 +1,5 @@
-"""Reruns argument constructors' checks at a replica, as a client may have skipped them.
+"""Reruns argument constructors' checks for class versions from before state format 6, as a client may have skipped
+them. Later versions use `objects.values.constraints`.
 
 Constructors are written for clients and may read the clock, which would make replicas or replays disagree. So a check
 stops, and passes, at its first non-deterministic call.
@@ -41,16 +42,21 @@ def validate(layout: Layout, made: Any, missing: Collection[str]) -> Any:
         else:
             _run_while_deterministic(check, made)
     except AttributeError:
-        raise TypeError(
-            f"replicas check a {layout.name} again, and its `__post_init__` or a validator fails on what it has made "
-            "itself: let it accept that"
-        ) from None
+        raise fails_on_its_own(layout) from None
     except (ValueError, TypeError) as error:
         if isinstance(error, ValueError) and type(error).__module__.startswith("pydantic"):  # version-dependent text
             raise ValueError(f"an argument is no valid {layout.name}: make it with its constructor") from None
         error.add_note(f"replicas check a {layout.name} again: let its constructor accept what it has made itself")
         raise
     return results[-1]
+
+
+def fails_on_its_own(layout: Layout) -> TypeError:
+    """The error for a check that expects its input in another form than it leaves it in."""
+    return TypeError(
+        f"replicas check a {layout.name} again, and its `__post_init__` or a validator fails on what it has made "
+        "itself: let it accept that"
+    )
 
 
 def _run_while_deterministic(check: Callable[[Any], object], made: Any) -> None:

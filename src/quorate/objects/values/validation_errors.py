@@ -17,12 +17,12 @@ def is_validation_error(name: str, module: str) -> bool:
     return name == "ValidationError" and module.startswith("pydantic_core")
 
 
-def arguments_of(error: Any, sendable: Callable[[Any], Any]) -> tuple[str, list[Any]]:
+def arguments_of(error: Any, sendable: Callable[[Any], Any], *, is_of_json: bool) -> tuple[str, list[Any]]:
     """Return the title, and each error's type, location, input, context and any custom message. Indexes into a set
-    differ between replicas, so all indexes are masked and the order is fixed."""
+    differ between replicas, so all indexes are masked and the order is fixed, unless the input was JSON."""
     errors = []
     for one in error.errors():
-        place = tuple("*" if type(step) is int else sendable(step) for step in one["loc"])
+        place = tuple("*" if type(step) is int and not is_of_json else sendable(step) for step in one["loc"])
         context = {name: _in_context(value, sendable) for name, value in one.get("ctx", {}).items()}
         message = None if "url" in one else sendable(one["msg"])
         errors.append((one["type"], place, sendable(one["input"]), context, message))
@@ -37,7 +37,7 @@ def list_errors(path: str, errors: list[Any]) -> list[dict[str, Any]]:
     """Describe the errors of the model at *path* as JSON, without their input, which may be secret."""
     return [
         {
-            "place": path + "".join("[*]" if step == "*" else f".{step}" for step in place),
+            "place": path + "".join(f"[{step}]" if step == "*" or type(step) is int else f".{step}" for step in place),
             "message": message or ", ".join([kind, *(f"{name}: {as_text(one)}" for name, one in context.items())]),
             "type": kind,
             "context": as_json_value(context),
