@@ -83,6 +83,23 @@ def test_a_time_at_which_the_clocks_were_wrong_is_refused(shop, tmp_path):
     assert f":{corrected}: " in refusal
 
 
+def test_a_damaged_increment_spoils_only_its_own_times(shop, tmp_path):
+    lost = shop.group.wall + 3 * SECOND
+    add(shop)
+    be_ahead(shop, HOUR)
+    shop.administer(ResetTime())
+    shop.back_up()
+    damaged = max(shop.folder.glob("*.increment"))
+    damaged.write_bytes(damaged.read_bytes()[:-50])
+    shop.back_up(code=8)
+    add(shop, 100)
+    before = shop.group.wall + SECOND
+    add(shop, 5000)
+    shop.back_up()
+    assert shop.restored_total("past", "--before", iso(before)) == 103
+    assert damaged.name in shop.run("restore", tmp_path / "lost", "--before", iso(lost), code=1).stderr
+
+
 def test_a_time_stays_with_its_history_if_the_numbers_are_used_again(shop, tmp_path):
     """As after all replicas have returned to snapshots: the incarnation is the same."""
     for _ in range(12):

@@ -16,7 +16,7 @@ from quorate.backup.history.parts import Part
 from quorate.backup.verification import open_as
 from quorate.core.agreed_time import AHEAD_MAX, AgreedTime
 from quorate.core.log import OpenBatch
-from quorate.errors import ConfigurationError
+from quorate.errors import BackupRefused, ConfigurationError
 
 _JITTER: Final = 10_000
 """Microseconds by which the clocks of successive primaries may differ without counting as set back."""
@@ -86,23 +86,27 @@ def _clock_readings(archive: Archive, time: int) -> Iterator[tuple[Position, int
             # A step back of more than AHEAD_MAX shows at the end of the file, unless the clocks have caught up since
             # (TIME-3). That takes longer than the step.
             lowest = before.time - (part.time - before.time) - AHEAD_MAX
-            if part.resets or part.agreed_time.proposed or lowest <= time <= part.time:
-                yield from _readings_in(archive, before, part)
-            else:
-                yield Position(part.end.number, part.timeline), part.time
+            may_have_time = part.resets or part.agreed_time.proposed or lowest <= time <= part.time
+            readings = _readings_in(archive, before, part) if may_have_time else []
+            yield from readings or [(Position(part.end.number, part.timeline), part.time)]
 
 
-def _readings_in(archive: Archive, before: Part, part: Part) -> Iterator[tuple[Position, int]]:
-    agreed = before.agreed_time
-    with open_as(IncrementReader, part.path) as reader:
-        for number, batch, _ in reader.batches(reader.read_interval()):
-            archive.report(reader.position / reader.size, f"looking for the time in {part.path.name}")
-            agreed = agreed.after(batch.time, reader.tables.state_format)
-            agreed = agreed.reset() if number in part.resets else agreed
-            if batch.time:  # the null request has none
-                yield Position(number, part.timeline), time_of(batch, agreed)
-        if agreed != part.agreed_time:
-            raise reader.refused("the times of its batches cannot be computed: give a position instead")
+def _readings_in(archive: Archive, before: Part, part: Part) -> list[tuple[Position, int]]:
+    """A damaged increment has none. Like a missing one, it spoils only the times that it would have to restore."""
+    agreed, readings = before.agreed_time, []
+    try:
+        with open_as(IncrementReader, part.path) as reader:
+            for number, batch, _ in reader.batches(reader.read_interval()):
+                archive.report(reader.position / reader.size, f"looking for the time in {part.path.name}")
+                agreed = agreed.after(batch.time, reader.tables.state_format)
+                agreed = agreed.reset() if number in part.resets else agreed
+                if batch.time:  # the null request has none
+                    readings.append((Position(number, part.timeline), time_of(batch, agreed)))
+    except BackupRefused:
+        return []
+    if agreed != part.agreed_time:
+        raise reader.refused("the times of its batches cannot be computed: give a position instead")
+    return readings
 
 
 def spans_at(archive: Archive, position: Position) -> list[Span]:
