@@ -1,6 +1,7 @@
 """A call is accepted exactly if pydantic accepts its argument: as it is from Python, and as JSON over HTTP.
 
-docs/reference/constraints.md lists the intended differences. The values that are drawn here meet only the first.
+docs/reference/constraints.md lists the intended differences. Two of them apply here: a number may stand in for
+another, and what a model's validators change is discarded.
 """
 
 import json
@@ -37,10 +38,11 @@ NUMBERS = [
     Field(strict=True),
 ]
 LENGTHS = [limits.MinLen(1), limits.Len(1, 2), Field(max_length=1)]
+TO_LOWER, ABSOLUTE = CONVERTING = pydantic.StringConstraints(to_lower=True), pydantic.AfterValidator(abs)
 URL = "https://example.org/a"
 TIMES = [datetime(2001, 1, 1, tzinfo=UTC), datetime(2201, 1, 1, tzinfo=UTC), datetime(2201, 1, 1)]
 LEAVES = [
-    (int, [*NUMBERS, pydantic.AfterValidator(even), pydantic.AfterValidator(abs)], [*range(-2, 8), 3 * 10**30]),
+    (int, [*NUMBERS, pydantic.AfterValidator(even), ABSOLUTE], [*range(-2, 8), 3 * 10**30]),
     (float, [*NUMBERS, Field(allow_inf_nan=False)], [-1.5, 0.0, 3.0, 6.5, float("inf")]),
     (
         Decimal,
@@ -49,7 +51,7 @@ LEAVES = [
     ),
     (
         str,
-        [*LENGTHS, Field(pattern="^[a-z]+$"), pydantic.StringConstraints(to_lower=True), limits.Predicate(str.isascii)],
+        [*LENGTHS, Field(pattern="^[a-z]+$"), TO_LOWER, limits.Predicate(str.isascii)],
         ["", "a", "ab", "Ab", "äbc", "3"],
     ),
     (bytes, LENGTHS, [b"", b"a", b"abc"]),
@@ -71,8 +73,9 @@ class Drawn(NamedTuple):
     """Draws the argument, the same with dictionaries for records, and whether it stands in for another number."""
 
 
-def draw_leaf(random):
+def draw_leaf(random, is_in_model):
     cls, notes, values = random.choice(LEAVES)
+    notes = [note for note in notes if not (is_in_model and note in CONVERTING)]
     hint = Annotated[cls, *random.sample(notes, random.randint(1, min(2, len(notes))))] if notes else cls
 
     def value():
@@ -83,11 +86,12 @@ def draw_leaf(random):
     return Drawn(hint, value)
 
 
-def draw_annotation(random, classes, depth=0):
+def draw_annotation(random, classes, depth=0, is_in_model=False):
     shape = random.choice(["leaf"] * (1 + 2 * depth) + ["list", "dict", "optional", "typed", "dataclass", "model"])
     if shape == "leaf" or depth == 3:
-        return draw_leaf(random)
-    inner, name = draw_annotation(random, classes, depth + 1), f"Record{len(classes)}"
+        return draw_leaf(random, is_in_model)
+    inner = draw_annotation(random, classes, depth + 1, is_in_model or shape == "model")
+    name = f"Record{len(classes)}"
 
     def several(make):
         drawn = [inner.value() for _ in range(random.randrange(3))]
