@@ -212,7 +212,7 @@ def export(directory: Path, file: Path, may_replace: bool, timeout: float, as_js
     if as_json:
         print_json({"objects": copy.objects, "entries": copy.entries, "is_of_one_moment": is_of_one_moment})
         return
-    say(printable(f"{file} has {copy.objects:,} objects and {copy.entries:,} entries"))
+    say(printable(f"wrote {file}; objects: {copy.objects:,}, entries: {copy.entries:,}"))
     if is_of_one_moment:
         say("the copy is of one moment")
     else:
