@@ -11,6 +11,7 @@ import socket
 import stat
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 from types import ModuleType, SimpleNamespace
 from typing import Any
@@ -422,7 +423,7 @@ def test_one_seed_and_many_contradict_each_other() -> None:
 def test_a_defect_stops_a_replica_with_its_own_exit_code(
     cluster_folder: ClusterFolder, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    module: ModuleType = pytest.importorskip("quorate.cli.replica")
+    module: ModuleType = import_module("quorate.cli.replica")
 
     async def fail(folder: object, fittings: object) -> None:
         raise InvariantViolation("two and two are four")

@@ -61,7 +61,6 @@ ROLES = {"read", "write", "admin", "billing", "support", "developer", "operation
 
 def test_replicas_agree_on_the_order_of_sets(helpers, tmp_path, monkeypatch) -> None:
     """A set's order can reach a result through a library's error message, so replicas need the same hash seed."""
-    pytest.importorskip("pydantic")
     directory = tmp_path / "data"
     (tmp_path / "members.py").write_text(SOURCE)
     monkeypatch.chdir(tmp_path)

@@ -10,6 +10,9 @@ from importlib import invalidate_caches
 from textwrap import dedent
 from typing import Annotated, Any, Generic, NamedTuple, TypedDict, TypeVar
 
+import annotated_types
+import attrs
+import pydantic
 import pytest
 
 import quorate
@@ -19,9 +22,6 @@ from quorate.objects.classes import kind_of
 from quorate.testing import LocalCluster
 from support.objects.replica import Replica, call_json
 
-pydantic = pytest.importorskip("pydantic")
-attrs = pytest.importorskip("attrs")
-annotated_types = pytest.importorskip("annotated_types")
 Field, PositiveInt = pydantic.Field, pydantic.PositiveInt
 
 Item = TypeVar("Item")

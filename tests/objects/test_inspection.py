@@ -7,6 +7,7 @@ from enum import Enum
 from typing import Any
 
 import msgspec
+import pydantic
 import pytest
 
 import quorate
@@ -214,7 +215,7 @@ def test_records_are_given_in_their_own_json_form(replica_of, word, expected):
 
 
 def test_a_model_takes_the_extras_that_it_allows(replica_of):
-    class Profile(pytest.importorskip("pydantic").BaseModel, extra="allow"):
+    class Profile(pydantic.BaseModel, extra="allow"):
         credit: Decimal
 
     @quorate.replicated

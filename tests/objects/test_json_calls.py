@@ -9,7 +9,9 @@ from fractions import Fraction
 from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 from uuid import UUID, uuid4
 
+import attrs
 import msgspec
+import pydantic
 import pytest
 
 import quorate
@@ -19,9 +21,6 @@ from quorate.objects.json_calls import NO_CLASSES, describe_error, encode_call
 from quorate.objects.values import codec
 from quorate.objects.words import WORDS
 from support.objects.replica import Replica
-
-attrs = pytest.importorskip("attrs")
-pydantic = pytest.importorskip("pydantic")
 
 Swapped = Enum("Swapped", {"A": "B", "B": "A"})
 Rights = Flag("Rights", "READ WRITE")

@@ -8,7 +8,9 @@ from hashlib import sha256
 from typing import Annotated, Any, Literal, NamedTuple
 
 import msgspec
+import pydantic
 import pytest
+from typing_extensions import TypedDict  # pydantic needs it before Python 3.12
 
 import quorate
 from quorate.objects.calls import Returned, decode_answer
@@ -16,9 +18,6 @@ from quorate.objects.json_calls import NO_CLASSES, READ_ONLY, describe_error, en
 from quorate.objects.values import codec
 from quorate.objects.words import WORDS, parse_word
 from support.objects.replica import Replica
-
-pydantic = pytest.importorskip("pydantic")
-TypedDict = pytest.importorskip("typing_extensions").TypedDict  # pydantic needs it before Python 3.12
 
 Kind = Enum("Kind", {"WHEEL": "wheel"})
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 import msgspec
+import pydantic
 import pytest
 from msgspec.msgpack import Ext
 
@@ -102,7 +103,6 @@ def test_replicas_repeat_the_checks_of_an_argument():
 
 
 def test_models_of_every_kind_travel_and_frozen_ones_may_be_in_two_rows():
-    pydantic = pytest.importorskip("pydantic")
 
     class Blob(pydantic.BaseModel, frozen=True):
         data: pydantic.Base64Bytes

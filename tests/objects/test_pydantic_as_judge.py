@@ -12,15 +12,15 @@ from ipaddress import ip_address
 from random import Random
 from typing import Annotated, Any, NamedTuple
 
+import annotated_types as limits
+import pydantic
 import pytest
+from typing_extensions import TypedDict
 
 import quorate
 from quorate.objects.words import parse_word
 from support.objects.replica import Replica, call_json
 
-pydantic = pytest.importorskip("pydantic")
-limits = pytest.importorskip("annotated_types")
-TypedDict = pytest.importorskip("typing_extensions").TypedDict
 Field = pydantic.Field
 
 

@@ -8,15 +8,15 @@ from typing import Annotated, Generic, NamedTuple, TypeVar
 from uuid import UUID, uuid4
 
 import msgspec
+import pydantic
 import pytest
+import typing_extensions as extensions
 
 import quorate
 from quorate.objects.json_calls import READ_ONLY
 from quorate.objects.words import WORDS, parse_word
 from support.objects.replica import Replica, call_json
 
-pydantic = pytest.importorskip("pydantic")
-extensions = pytest.importorskip("typing_extensions")
 BaseModel, Field, TypedDict = pydantic.BaseModel, pydantic.Field, extensions.TypedDict
 
 Item = TypeVar("Item")

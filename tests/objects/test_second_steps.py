@@ -43,7 +43,6 @@ MODEL = "import pydantic\nclass Profile(pydantic.BaseModel, extra='allow'):\n   
     ],
 )
 def test_a_model_keeps_its_extras(bank, field, upgrade, expected):
-    pytest.importorskip("pydantic")
     bank.switch(body := "x: list[Profile] = []\n", head(MODEL.format("name: str")))
     bank["a"].do("self.x = [Profile(name='Ann', city='Oslo')]")
     if upgrade is not None:

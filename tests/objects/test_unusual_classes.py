@@ -16,6 +16,8 @@ from types import SimpleNamespace
 from typing import Any
 from uuid import uuid4
 
+import attrs
+import pydantic
 import pytest
 
 import quorate
@@ -224,7 +226,6 @@ def test_values_of_classes_that_replicas_lack_stay_apart(pair):
 
 
 def test_models_differ_by_their_extra_fields():
-    pydantic = pytest.importorskip("pydantic")
     cls = pydantic.create_model("Doc", __config__={"extra": "allow", "frozen": True})
     replica = Replica(quorate.Dict, quorate.Set)
     values, all_of = replica.open(quorate.Dict[str, cls], "d"), replica.open(quorate.Set[cls], "s")
@@ -301,7 +302,6 @@ def test_a_collection_of_garbage_is_not_taken_for_a_part_of_a_check():
 
 
 def test_the_times_of_pydantic_are_accepted_whenever_they_are_executed():
-    pydantic = pytest.importorskip("pydantic")
     for hint in (pydantic.AwareDatetime, pydantic.FutureDatetime):
         cls = pydantic.create_model("Slot", at=(hint, ...))
         slot, scope = cls.model_construct(at=datetime(2000, 1, 1, tzinfo=UTC)), OpenScope()
@@ -310,7 +310,6 @@ def test_the_times_of_pydantic_are_accepted_whenever_they_are_executed():
 
 @pytest.mark.parametrize("given", [{}, {"one": "red", "many": ["red"]}])
 def test_a_model_may_keep_the_values_of_its_enums(given):
-    pydantic = pytest.importorskip("pydantic")
     colour = Enum("Colour", {"RED": "red"})
     fields = {"one": (colour, colour.RED), "many": (list[colour] | None, None)}
     cls = pydantic.create_model("Paint", __config__={"use_enum_values": True}, **fields)
@@ -349,7 +348,6 @@ def test_what_equals_only_itself_stays_itself(box):
 
 
 def test_a_cached_hash_does_not_travel():
-    attrs = pytest.importorskip("attrs")
     value = attrs.make_class("Name", ["text"], frozen=True, unsafe_hash=True, cache_hash=True)("a")
     before = codec.write(value)
     hash(value)
@@ -357,7 +355,6 @@ def test_a_cached_hash_does_not_travel():
 
 
 def test_a_cache_in_a_slot_does_not_travel():
-    attrs = pytest.importorskip("attrs")
 
     @attrs.define
     class Order:

@@ -4,14 +4,13 @@ import subprocess
 import sys
 
 import msgspec
+import pydantic
 import pytest
 
 import quorate
 from quorate.objects.classes import kind_of
 from quorate.objects.evolution.plan import unsorted_sets
 from quorate.services.loading import try_version
-
-pydantic = pytest.importorskip("pydantic")
 
 SOURCE = """
 import dataclasses, datetime, decimal, enum, fractions, typing, uuid, msgspec, pydantic

@@ -22,7 +22,9 @@ from pathlib import Path
 from random import gauss, seed
 from time import time as seconds
 
+import freezegun
 import pytest
+import time_machine
 
 import quorate
 from quorate.core.ports import Context
@@ -228,7 +230,7 @@ def test_nothing_changes_outside_a_method():
 
 
 def test_the_fixture_works_beside_time_machine():
-    with pytest.importorskip("time_machine").travel(datetime(1990, 6, 1, tzinfo=UTC)):
+    with time_machine.travel(datetime(1990, 6, 1, tzinfo=UTC)):
         assert probe().show("datetime.now().year, time.gmtime()[0]") == "(2001, 2001)"
         assert (datetime.now().year, time.gmtime()[0]) == (1990, 1990)
     assert datetime.now().year > 2001
@@ -246,7 +248,7 @@ class Diary:
 
 
 def test_the_fixture_works_beside_freezegun():
-    with pytest.importorskip("freezegun").freeze_time("1990-06-01"):
+    with freezegun.freeze_time("1990-06-01"):
         assert [probe(Diary).note(is_agreed).year for is_agreed in (True, False)] == [2001, 1990]
         assert datetime.now().year == 1990
     assert probe(Diary).note(False) == NAIVE

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Set
 from dataclasses import dataclass
 from enum import IntEnum
 
+import pydantic
 import pytest
 
 import quorate
@@ -244,7 +245,6 @@ def test_a_container_that_was_made_with_its_type_arguments_travels(bank):
 
 
 def test_the_error_of_a_pydantic_model_arrives_as_it_was_raised(quorate_cluster):
-    pydantic = pytest.importorskip("pydantic")
 
     class Item(pydantic.BaseModel):
         name: str
@@ -358,8 +358,6 @@ def make_a_record_of(bank, place, record, key):
 @pytest.mark.parametrize("place", DICTIONARIES)
 @pytest.mark.parametrize("constructor", CONSTRUCTORS)
 def test_a_dictionary_does_not_get_past_a_constructor(bank, place, constructor):
-    if constructor in ("attrs", "pydantic"):
-        pytest.importorskip(constructor)
     with pytest.raises(TypeError, match=r"call the constructor, `Pay\(...\)`"):
         make_a_record_of(bank, place, *CONSTRUCTORS[constructor])
 

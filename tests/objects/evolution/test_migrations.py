@@ -668,7 +668,6 @@ def test_a_version_that_may_go_back_or_on_is_refused(bank):
 
 
 def test_a_model_keeps_all_that_it_has_through_a_migration(bank_of):
-    pytest.importorskip("pydantic")
     head = (
         "import pydantic\nclass Item(pydantic.BaseModel, extra='allow'):\n    n: int = 0\n    _seen: int = 0\n{}" + HEAD
     )

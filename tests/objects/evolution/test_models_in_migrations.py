@@ -7,8 +7,6 @@ import pytest
 from quorate.objects.evolution.migrations import CATALOGUE, read_catalogue
 from support.objects.migrations import HEAD
 
-pytest.importorskip("pydantic")
-
 CLASSES = """
 import decimal, enum, pydantic, typing
 from pydantic import BaseModel, Field, model_validator

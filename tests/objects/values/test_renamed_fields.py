@@ -42,7 +42,6 @@ def client_from_before(bank_of, records, fields, hint="Payment"):
 @pytest.mark.parametrize("hint", ["Payment", "typing.Any"])
 @pytest.mark.parametrize("library", RECORDS)
 def test_in_an_argument(bank_of, library, hint):
-    pytest.importorskip(library)
     account, old = client_from_before(bank_of, [RECORDS[library]] * 2, ["euros", "cents"], hint)
     with pytest.raises(TypeError, match="Payment"):
         account.pay(old.Payment(euros=5))
@@ -50,7 +49,6 @@ def test_in_an_argument(bank_of, library, hint):
 
 @pytest.mark.parametrize("library", RECORDS)
 def test_in_a_result_and_in_an_exception(bank_of, library):
-    pytest.importorskip(library)
     account, _ = client_from_before(bank_of, [RECORDS[library]] * 2, ["euros", "cents"])
     with pytest.raises(ValueError) as declined:
         account.decline()

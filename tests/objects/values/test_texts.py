@@ -6,6 +6,7 @@ from ipaddress import IPv4Address, IPv4Network, ip_address, ip_interface, ip_net
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+import pydantic
 import pytest
 
 import quorate
@@ -63,7 +64,7 @@ def test_a_value_comes_back_equal_and_can_be_a_key(value):
     ],
 )
 def test_pydantics_values_pass_also_through_a_process_without_it(name, text, monkeypatch):
-    value = getattr(pytest.importorskip("pydantic"), name)(text)
+    value = getattr(pydantic, name)(text)
     assert_is_stored(value)
     written = codec.write(value)
     monkeypatch.setitem(sys.modules, "pydantic", None)

@@ -3,14 +3,13 @@
 from dataclasses import dataclass, field
 from typing import Any
 
+import attrs
 import msgspec
+import pydantic
 import pytest
 
 import quorate
 from support.objects.replica import Replica
-
-attrs = pytest.importorskip("attrs")
-pydantic = pytest.importorskip("pydantic")
 
 
 @dataclass

@@ -46,8 +46,8 @@ EUROS = 'euros: int = 0\nowner: str = ""'
 
 
 def with_libraries(source):
-    """The source after the imports of the optional libraries that it names. The test is skipped without them."""
-    named = [pytest.importorskip(name).__name__ for name in ("attrs", "pydantic") if f"{name}." in source]
+    """The source after the imports of the libraries that it names."""
+    named = [name for name in ("attrs", "pydantic") if f"{name}." in source]
     return "".join(f"import {name}\n" for name in named) + source
 
 
