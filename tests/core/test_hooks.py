@@ -10,15 +10,15 @@ from quorate.contract.hooks import Hooks, hooks_of, unwrapped
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.disk import Disk
 from quorate.lab.sim.observed_service import ObservedService
-from quorate.runtime.disk.durable_service import KeptService
-from quorate.runtime.logged_service import WatchedService
+from quorate.runtime.disk.durable_service import DurableService
+from quorate.runtime.logged_service import LoggedService
 from quorate.runtime.service_exits import ServiceExit, WithoutExits
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.counter import CounterService
 
 NAMES = {field.name for field in fields(Hooks)}
 WRAPPERS = {
-    "replica": (lambda inner: WatchedService(KeptService(inner, None), Telemetry(0, int, dict)), {"execution"}),
+    "replica": (lambda inner: LoggedService(DurableService(inner, None), Telemetry(0, int, dict)), {"execution"}),
     "restore": (WithoutExits, set()),
     "simulator": (
         lambda inner: ObservedService(inner, Disk(Random(0)), 0, Judge(set(), set())),

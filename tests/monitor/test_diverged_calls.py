@@ -17,7 +17,7 @@ from quorate.monitor.divergence import BATCHES_MAX, Divergence, compare_answers,
 from quorate.objects.calls import WITH_TYPES, Call, encode_plain
 from quorate.runtime.divergence.recorder import CallLog, attach_call_log
 from quorate.runtime.divergence.reports import Reporter, title_of
-from quorate.runtime.logged_service import WatchedService
+from quorate.runtime.logged_service import LoggedService
 from quorate.runtime.telemetry import Telemetry
 
 CLOCK = count(700_000)
@@ -56,7 +56,7 @@ def reports_of(*operations, kind=OnTable, shows_data=True):
     reports = {}
     for replica in range(4):
         log = attach_call_log(service := kind(), "own:Service", 4096)
-        watched = WatchedService(service, Telemetry(replica, lambda: 0, dict), None, log)
+        watched = LoggedService(service, Telemetry(replica, lambda: 0, dict), None, log)
         log.begin(7, STATE_FORMAT)
         for operation in operations:
             watched.execute(operation, Context(bytes(32), 1, bytes(32), 7))

@@ -10,7 +10,7 @@ from quorate.monitor import folders
 from quorate.runtime.disk.durability import make_place, storage_of
 from quorate.runtime.disk.results_file import ResultsFile
 from quorate.runtime.divergence.slow_call import WAIT_FOR_INSTALL, SlowCall, write_slow_call
-from quorate.runtime.logged_service import SlowCalls, WatchedService
+from quorate.runtime.logged_service import LoggedService, SlowCalls
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.counter import CounterService
 from support.backups import make_cluster
@@ -35,7 +35,7 @@ def test_a_replica_that_installs_a_large_state_is_not_to_be_killed(tmp_path, mon
                 watchdog.look(second)
 
     cluster, telemetry = make_cluster(tmp_path / "shop"), Telemetry(0, lambda: 0, dict)
-    service = WatchedService(Large(), telemetry)
+    service = LoggedService(Large(), telemetry)
     watchdog = SlowCalls(service, telemetry, partial(write_slow_call, cluster.replica(0)))
     service.install(128, {})
     monkeypatch.setattr(folders, "_holder", lambda path: os.getpid())

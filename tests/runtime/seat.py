@@ -23,7 +23,7 @@ from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.compiled_driver import CompiledDriver
-from quorate.runtime.disk.compiled_writer import CompiledKeeper
+from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
 from support.core.group import configuration_of, key_pair
 from support.deadlines import scaled
 
@@ -216,7 +216,7 @@ class Seat:
     @property
     def _writer(self) -> Any:
         keeper = self.assembly.found.keeper
-        assert isinstance(keeper, CompiledKeeper)
+        assert isinstance(keeper, CompiledDiskWriter)
         return keeper.writer
 
     def halt_disk(self) -> None:

@@ -17,7 +17,7 @@ from quorate.messages.protocol import Prepare, PrePrepare
 from quorate.messages.records import CheckpointRecord, DecidedRecord
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.compiled_driver import CompiledDriver
-from quorate.runtime.disk.compiled_writer import CompiledKeeper
+from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
 from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.storage.votes import FileJournal
 from support.deadlines import scaled
@@ -38,7 +38,7 @@ class Bench:
         self.folder = load_replica(cluster.replica(0))
         assembly = Assembly(self.folder)
         assert isinstance(assembly.node._driver, CompiledDriver)
-        assert isinstance(assembly.found.keeper, CompiledKeeper)
+        assert isinstance(assembly.found.keeper, CompiledDiskWriter)
         assembly.roster.add(link)
         self.driver, self.keeper, self.link = assembly.node._driver, assembly.found.keeper, link
 

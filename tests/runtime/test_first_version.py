@@ -18,7 +18,7 @@ from quorate.objects.code.versions import stage
 from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.disk.durability import find, let_recover, storage_of
-from quorate.runtime.hand_over import hand_over
+from quorate.runtime.exec_state import hand_over
 from quorate.runtime.lifetime import mark_started
 from quorate.runtime.moving import unwrapped
 from quorate.storage.conditions import CONDITIONS_FILE

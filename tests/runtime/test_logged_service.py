@@ -16,7 +16,7 @@ from quorate.core.ports import Context, Service
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.messages.protocol import Request
 from quorate.runtime.assembly import Assembly
-from quorate.runtime.logged_service import SlowCalls, WatchedService
+from quorate.runtime.logged_service import LoggedService, SlowCalls
 from quorate.runtime.service_exits import ServiceExit, WithoutExits
 from quorate.runtime.telemetry import Telemetry, TextFormatter
 from quorate.services.counter import CounterService
@@ -45,15 +45,15 @@ class Endless(CounterService):
         return super().execute(b"get", context)
 
 
-def watched_at(times: list[int]) -> WatchedService:
-    return WatchedService(Broken(), Telemetry(1, lambda: times[0], lambda: {"view": 3, "status": "normal"}))
+def watched_at(times: list[int]) -> LoggedService:
+    return LoggedService(Broken(), Telemetry(1, lambda: times[0], lambda: {"view": 3, "status": "normal"}))
 
 
 def context_at(sequence_number: int) -> Context:
     return Context(b"\xab" * 32, 1, bytes(32), sequence_number)
 
 
-def raised(service: WatchedService, operation: bytes, sequence_number: int) -> None:
+def raised(service: LoggedService, operation: bytes, sequence_number: int) -> None:
     with pytest.raises((ZeroDivisionError, KeyError)):
         service.execute(operation, context_at(sequence_number))
 
@@ -114,7 +114,7 @@ def test_a_replica_watches_its_service(
 
 def test_a_call_that_does_not_end_is_in_the_log_while_it_lasts(caplog: pytest.LogCaptureFixture) -> None:
     service, telemetry = Endless(), Telemetry(1, lambda: 0, dict)
-    watched = WatchedService(service, telemetry)
+    watched = LoggedService(service, telemetry)
     service.look = SlowCalls(watched, telemetry).look
     watched.execute(b"loop", context_at(17))
 
@@ -130,7 +130,7 @@ def test_text_is_in_the_log_as_what_it_is(caplog: pytest.LogCaptureFixture) -> N
         def execute(self, operation: bytes, context: Context) -> bytes:
             return "ok"  # type: ignore[return-value]
 
-    WatchedService(Texts(), Telemetry(1, lambda: 0, dict)).execute(b"x", context_at(17))
+    LoggedService(Texts(), Telemetry(1, lambda: 0, dict)).execute(b"x", context_at(17))
 
     (record,) = caplog.records
     assert 'error="execute returned a str, not bytes"' in TextFormatter().format(record)
@@ -144,7 +144,7 @@ def test_what_can_wait_does_not_raise(method: str, caplog: pytest.LogCaptureFixt
                 return lambda *_: 1 // 0
             return super().__getattribute__(name)
 
-    watched = WatchedService(Torn(), Telemetry(1, lambda: 0, dict))
+    watched = LoggedService(Torn(), Telemetry(1, lambda: 0, dict))
     assert watched.fetch(0, (1,)) is None
     watched.release({0})
 
@@ -188,7 +188,7 @@ def test_what_is_no_exception_reaches_the_rules_as_one(kind, caplog) -> None:
     assert set(ENTRIES) == {name for name in vars(Service) if not name.startswith("_")}
     for entry, arguments in ENTRIES.items():
         caplog.clear()
-        call = getattr(WatchedService(raising(entry, kind), Telemetry(1, lambda: 0, dict)), entry)
+        call = getattr(LoggedService(raising(entry, kind), Telemetry(1, lambda: 0, dict)), entry)
         if entry in ("release", "fetch"):
             assert call(*arguments) is None
         else:
@@ -209,4 +209,4 @@ def test_ctrl_c_ends_a_service_outside_a_replica() -> None:
 @pytest.mark.parametrize("entry", ENTRIES)
 def test_a_panic_passes(entry) -> None:
     with pytest.raises(PanicException):
-        getattr(WatchedService(raising(entry, PanicException), Telemetry(1, lambda: 0, dict)), entry)(*ENTRIES[entry])
+        getattr(LoggedService(raising(entry, PanicException), Telemetry(1, lambda: 0, dict)), entry)(*ENTRIES[entry])

@@ -40,8 +40,8 @@ from quorate.messages.skips import Skip, merged
 from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.attempts import DEATHS_MAX, read_notes
 from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
-from quorate.runtime.disk.history import first_version_of
 from quorate.runtime.disk.old_copy import read_old_copy
+from quorate.runtime.disk.replay_conditions import first_version_of
 from quorate.runtime.disk.results_file import RESULTS_FILE
 from quorate.runtime.disk.skipped import Batch, read_skipped
 from quorate.runtime.disk.stuck_file import read_stuck

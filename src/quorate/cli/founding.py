@@ -55,7 +55,7 @@ from quorate.monitor.diagnosis import weak_governance
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
-from quorate.runtime.disk.history import refuse_other_classes
+from quorate.runtime.disk.replay_conditions import refuse_other_classes
 from quorate.runtime.lifetime import has_started, hold_folder
 from quorate.service_import import search_current_folder
 from quorate.services.loading import has_versions, service_named, try_version

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 import uvloop
 
 from quorate.client.aio import AsyncClient
-from quorate.client.handover import Outcome, start_real_thread
+from quorate.client.thread_bridge import Outcome, start_real_thread
 from quorate.errors import RequestFailed
 
 _Result = TypeVar("_Result")

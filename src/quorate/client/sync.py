@@ -19,7 +19,7 @@ from weakref import WeakSet
 
 from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS, connect
 from quorate.client.client_thread import ClientThread, Job, Work
-from quorate.client.handover import real_reentrant_lock, refuse_at_exit
+from quorate.client.thread_bridge import real_reentrant_lock, refuse_at_exit
 from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, seconds_to_send, timeout_of
 from quorate.client.waiting import CLOSED, ClientLimits, Operation, bytes_of
 from quorate.client.watches import Watch

@@ -32,7 +32,7 @@ from quorate.net.switchboard import switchboard_if_compiled
 from quorate.net.tls import Credentials
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.disk.attempts import Executing
-from quorate.runtime.disk.compiled_writer import CompiledKeeper
+from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
 from quorate.runtime.disk.durability import Found, find, go_on_with, storage_of
 from quorate.runtime.disk.history_writer import HistoryWriter
 from quorate.runtime.disk.old_copy import mark_old_copy, read_old_copy
@@ -40,14 +40,14 @@ from quorate.runtime.disk.results_file import ResultsFile
 from quorate.runtime.disk.space_watch import SpaceWatch
 from quorate.runtime.divergence.recorder import Recorder, attach_call_log
 from quorate.runtime.driver import Outlet
-from quorate.runtime.hand_over import RestartNotes, hand_over, pass_on, read_passed, take_notes
+from quorate.runtime.exec_state import RestartNotes, hand_over, pass_on, read_passed, take_notes
 from quorate.runtime.health.disk_probe import DiskProbe
 from quorate.runtime.health.inspection import Inspector, Parts
 from quorate.runtime.health.lookout import HealthChecker, Sources
 from quorate.runtime.health.monitors import Monitors
 from quorate.runtime.health.readiness import why_not_voting
 from quorate.runtime.hindrances import Hindrances
-from quorate.runtime.logged_service import WatchedService
+from quorate.runtime.logged_service import LoggedService
 from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
@@ -125,7 +125,7 @@ class Assembly:
         self.telemetry: Final = Telemetry(folder.replica_id, clock.now, lambda: _standing(self.replica))
         attempts = self.attempts = Executing(folder.path, configuration.incarnation)  # GUARD-4
         calls = attach_call_log(found.service, configuration.service, configuration.settings.window)
-        self.service: Final = WatchedService(found.service, self.telemetry, attempts.words, calls)
+        self.service: Final = LoggedService(found.service, self.telemetry, attempts.words, calls)
         self.replica: Replica = self._replica(attempts, fittings.tracing, ended)
         self.results: Final = self._note_results(calls, notes)
         self.recorder: Final = Recorder(folder, self.replica, found.service)
@@ -261,7 +261,7 @@ class Assembly:
     def _driver(self, fittings: Fittings) -> Outlet:
         """Create the driver that performs the core's effects."""
         if fittings.are_ordinary and self.switchboard is not None and isinstance(self.replica, CompiledReplica):
-            keeper = self.found.keeper if isinstance(self.found.keeper, CompiledKeeper) else None
+            keeper = self.found.keeper if isinstance(self.found.keeper, CompiledDiskWriter) else None
             return CompiledDriver(self.replica, self.switchboard, keeper, self.roster, self.telemetry.trace)
         return self.found.driver(self.roster, self.telemetry.trace)
 

@@ -31,7 +31,7 @@ from quorate.runtime.assembly import Assembly, Fittings, FrozenFittings
 from quorate.runtime.disk.durability import let_recover
 from quorate.runtime.disk.file_watch import FileWatch
 from quorate.runtime.divergence.slow_call import write_slow_call
-from quorate.runtime.hand_over import hand_over
+from quorate.runtime.exec_state import hand_over
 from quorate.runtime.health.disk_probe import HANGS_SECONDS
 from quorate.runtime.health.first_start import warn_if_late
 from quorate.runtime.interrupts import Interrupts

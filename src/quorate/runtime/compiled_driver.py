@@ -19,7 +19,7 @@ from quorate.core.effects import Effect, Persist, Trace, begins_with_proposal
 from quorate.messages.records import Record
 from quorate.net.switchboard import Switchboard
 from quorate.runtime.awake_clock import AwakeClock
-from quorate.runtime.disk.compiled_writer import CompiledKeeper
+from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
 from quorate.runtime.driver import Outlet, records_of
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Link
@@ -58,7 +58,7 @@ class CompiledDriver(Outlet):
         self,
         replica: CompiledReplica,
         switchboard: Switchboard,
-        keeper: CompiledKeeper | None,
+        keeper: CompiledDiskWriter | None,
         roster: Roster,
         trace: Callable[[Trace], None],
     ) -> None:
@@ -164,7 +164,7 @@ class CompiledDriver(Outlet):
         asyncio.get_running_loop().call_soon(again)
 
     def hear(self, trouble: int, stable: int) -> None:
-        """Pass the native vote writer's errno (*trouble*) and stable checkpoint number to the `Keeper`. See
+        """Pass the native vote writer's errno (*trouble*) and stable checkpoint number to the `DiskWriter`. See
         `VotesWriter.news`."""
         if self._keeper is not None:
             self._keeper.learn(trouble, stable)

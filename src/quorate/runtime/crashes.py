@@ -5,7 +5,7 @@ runs in Python alone, until it is started once more. It starts from the records,
 of a state in which something has failed.
 
 - After a panic or an exception the process replaces itself. Nobody can tell whether an exception is the fault of the
-  extension, so each one counts. If it comes in Python too, the replica stops. `runtime.hand_over` serves replicas
+  extension, so each one counts. If it comes in Python too, the replica stops. `runtime.exec_state` serves replicas
   without a disk.
 - A signal such as SIGSEGV ends the process. Python writes down where, and the next start finds that. Nothing is written
   when a process is killed or the power fails. A crash in a replicated method is not blamed on the extension.

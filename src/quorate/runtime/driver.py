@@ -21,7 +21,7 @@ from quorate.core.effects import (
 )
 from quorate.messages.protocol import BackupPieces, LogEntries
 from quorate.messages.records import Record
-from quorate.runtime.disk.disk_writer import Keeper
+from quorate.runtime.disk.disk_writer import DiskWriter
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Journal, Link
 from quorate.storage.memory import MemoryJournal
@@ -88,7 +88,7 @@ class Outlet:
         return {}
 
     def records(self) -> list[Record]:
-        """The records held in memory by a diskless replica (`runtime.hand_over`)."""
+        """The records held in memory by a diskless replica (`runtime.exec_state`)."""
         return []
 
     def release(self, effects: Sequence[Effect]) -> None:
@@ -158,7 +158,7 @@ class PatientDriver(Outlet):
     Turns continue during a commit. Their effects queue in order, and form the next group commit.
     """
 
-    def __init__(self, keeper: Keeper, roster: Roster, trace: Callable[[Trace], None]) -> None:
+    def __init__(self, keeper: DiskWriter, roster: Roster, trace: Callable[[Trace], None]) -> None:
         super().__init__(roster, trace)
         self._keeper = keeper
         self._waiting: list[Sequence[Effect]] = []

@@ -35,7 +35,7 @@ from quorate.messages.skips import NOWHERE, covers, share_of
 from quorate.runtime.disk.attempts import Executing
 from quorate.runtime.disk.skipped import Batch
 from quorate.runtime.lifetime import STOP_SIGNALS, own_arguments
-from quorate.runtime.logged_service import LOOK_SECONDS, Call, Present, WatchedService
+from quorate.runtime.logged_service import LOOK_SECONDS, Call, LoggedService, Present
 from quorate.runtime.service_exits import Interrupted
 
 if TYPE_CHECKING or native.is_used:
@@ -65,7 +65,7 @@ class Interrupts:
     is_stopping: ClassVar[bool] = False
     """Whether this process has received SIGINT or SIGTERM, which the event loop may not have seen yet."""
 
-    def __init__(self, core: Core, service: WatchedService, attempts: Executing) -> None:
+    def __init__(self, core: Core, service: LoggedService, attempts: Executing) -> None:
         self._core, self._service, self._attempts = core, service, attempts
         self._limit = core.settings.call_cpu_ms / 1000 or float("inf")
         self.interval: Final = min(LOOK_SECONDS, max(self._limit / 4, _SHORTEST_SECONDS))

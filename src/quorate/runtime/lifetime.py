@@ -33,7 +33,8 @@ def hold_folder(folder: Path) -> Iterator[None]:
     """Lock a folder. Two processes with the identity of one replica would contradict each other's votes.
 
     The system removes the lock when the process ends, however it ends. The file stays, and keeps its mtime, which shows
-    when an older Quorate was started last, and so with which version of the classes (`runtime.disk.history`)."""
+    when an older Quorate was started last, and so with which version of the classes
+    (`runtime.disk.replay_conditions`)."""
     path = folder / LOCK_FILE
     try:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)

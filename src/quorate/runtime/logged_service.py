@@ -118,7 +118,7 @@ if native.is_used:
     from quorate_native import Execution as Execution  # type: ignore[assignment]
 
 
-class WatchedService(WithoutExits):
+class LoggedService(WithoutExits):
     """A service wrapper that logs exceptions and re-raises them.
 
     Exceptions from `fetch` and `release` are swallowed: `fetch` returns None, and a later `release` frees the rest.
@@ -210,7 +210,7 @@ class SlowCalls:
     """
 
     def __init__(
-        self, service: WatchedService, telemetry: Telemetry, publish: Callable[[SlowCall | None], None] = lambda _: None
+        self, service: LoggedService, telemetry: Telemetry, publish: Callable[[SlowCall | None], None] = lambda _: None
     ) -> None:
         self._publish = publish
         self._published: SlowCall | None = None
@@ -271,3 +271,6 @@ def _describe_running(call: Call) -> SlowCall:
         title = f"the service's `{call.method}`"
     number = 0 if call.context is None or call.method == "query" else call.context.sequence_number
     return SlowCall(title, number, is_state_transfer=call.method == "install")
+
+
+WatchedService = LoggedService  # its name until 0.5

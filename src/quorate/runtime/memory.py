@@ -9,7 +9,7 @@ from typing import Final
 from quorate.core.ports import Service
 from quorate.host import system
 from quorate.runtime.collector import Freezer
-from quorate.runtime.disk.durable_service import KeptService
+from quorate.runtime.disk.durable_service import DurableService
 from quorate.services.emptying import emptied
 
 _FREED_BYTES_KEPT: Final = 64 << 20
@@ -20,7 +20,7 @@ _FREEZER: Final = Freezer()
 
 def drop_state(service: Service) -> None:
     """Empty a service whose closed storage is about to be loaded into a new instance. There may be no room for both."""
-    if isinstance(service, KeptService):
+    if isinstance(service, DurableService):
         with suppress(Exception):  # a user's service may refuse, which only costs memory
             emptied(service.inner)
 

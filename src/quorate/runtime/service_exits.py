@@ -45,7 +45,7 @@ def _is_ctrl_c(error: BaseException) -> bool:
 class WithoutExits(ServiceWrapper):
     """A service wrapper that converts `SystemExit` and the like to ServiceExit, in every method and hook that the core
     calls. Ctrl-C passes through, because a restore uses this class directly. A replica uses the subclass
-    `WatchedService`."""
+    `LoggedService`."""
 
     def __init__(self, inner: Service) -> None:
         super().__init__(inner)

@@ -26,7 +26,7 @@ from quorate.redis.engine.operation import (
 )
 from quorate.redis.engine.permission import COUNTED_KEYS, OF_ALL_KEYS, SUBCOMMANDS_ON_KEYS, keys_of
 from quorate.redis.engine.pieces import Generous, encode_part
-from quorate.runtime.disk.durable_service import KeptService
+from quorate.runtime.disk.durable_service import DurableService
 
 WITHOUT_KEYS = {
     *("command", "config", "dbsize", "echo", "function", "info", "ping", "publish", "role", "script", "select", "time"),
@@ -168,7 +168,7 @@ def test_what_only_reads(words: str, reads: bool) -> None:
 def test_in_the_first_format_only_its_commands_write(words: str, reads: bool) -> None:
     """A replica of version 0.1 executes a newer command of a client that may only read: the answer is an error. If the
     others refused it for the client's sake, their checkpoints would differ."""
-    service = KeptService(RedisService(), keep=lambda number, leaves: Future())
+    service = DurableService(RedisService(), keep=lambda number, leaves: Future())
     core: Any = SimpleNamespace(hooks=hooks_of(service), tables=SimpleNamespace(state_format=1))
 
     assert only_reads(core, encode_operation(Pipeline(0, 2, command(*words.split())))) is reads

@@ -15,8 +15,8 @@ from quorate.messages.protocol import Prepare, PrePrepare
 from quorate.messages.records import DecidedRecord, StableRecord
 from quorate.runtime import driver as drivers
 from quorate.runtime.disk import disk_writer as keepers
-from quorate.runtime.disk.compiled_writer import CompiledKeeper
-from quorate.runtime.disk.disk_writer import Keeper, PythonKeeper
+from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
+from quorate.runtime.disk.disk_writer import DiskWriter, PythonDiskWriter
 from quorate.runtime.driver import PatientDriver
 from quorate.runtime.open_links import Roster
 from quorate.storage.compiled_votes import CompiledJournal
@@ -64,14 +64,14 @@ class Bench:
         self.journal = FileJournal(folder, OWNER, is_synced)
         self.journal.rewrite()
         self.states = StateLog(folder, OWNER)
-        self.keeper: Keeper
+        self.keeper: DiskWriter
         if kind == "python":
-            self.keeper = PythonKeeper(self.journal, self.states, is_synced)
+            self.keeper = PythonDiskWriter(self.journal, self.states, is_synced)
         else:
             self.journal.close()
             quick_seconds = 3600 if kind == "at once" else 0
             journal = CompiledJournal(folder, OWNER, (), is_synced, quick_seconds, 0.01)
-            self.keeper = CompiledKeeper(journal, self.states)
+            self.keeper = CompiledDiskWriter(journal, self.states)
         roster = Roster()
         roster.add(link)
         self.driver = PatientDriver(self.keeper, roster, lambda trace: None)

@@ -16,8 +16,8 @@ from quorate.lab.sim.disk import leaves_of
 from quorate.messages.tree import Path
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.operation import Pipeline, encode_operation
-from quorate.runtime.disk.durable_service import KeptService
-from quorate.runtime.logged_service import WatchedService
+from quorate.runtime.disk.durable_service import DurableService
+from quorate.runtime.logged_service import LoggedService
 from quorate.runtime.telemetry import Telemetry
 from quorate.storage.log_file import Owner
 from quorate.storage.state import StateLog
@@ -35,7 +35,7 @@ class Disk:
         self.is_slow = False
 
     def keep(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> Future[list[Path]]:
-        """As `Keeper.keep_state`."""
+        """As `DiskWriter.keep_state`."""
         future: Future[list[Path]] = Future()
         wanted = self.log.write(sequence_number, leaves)
         self.written.append(len(leaves))
@@ -66,17 +66,17 @@ def make_service(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 new_service: Callable[[], RedisService] = RedisService
 
 
-def begin(folder: FilePath, sequence_number: int) -> tuple[KeptService, Disk]:
+def begin(folder: FilePath, sequence_number: int) -> tuple[DurableService, Disk]:
     disk = Disk(folder)
     loaded = disk.log.load(sequence_number)
     assert loaded.damage is None
-    service = KeptService(new_service(), disk.keep)
+    service = DurableService(new_service(), disk.keep)
     if sequence_number:
         service.begin(sequence_number, loaded.leaves)
     return service, disk
 
 
-def run(service: KeptService | RedisService, sequence_number: int, *words: bytes) -> bytes:
+def run(service: DurableService | RedisService, sequence_number: int, *words: bytes) -> bytes:
     operation = encode_operation(Pipeline(0, 2, b"*%d\r\n" % len(words) + b"".join(map(bulk, words))))
     return service.execute(operation, Context(b"c" * 32, sequence_number, b"s" * 32, sequence_number))
 
@@ -85,7 +85,7 @@ def bulk(word: bytes) -> bytes:
     return b"$%d\r\n%s\r\n" % (len(word), word)
 
 
-def digest_of(service: KeptService, sequence_number: int) -> bytes:
+def digest_of(service: DurableService, sequence_number: int) -> bytes:
     digest = service.checkpoint(sequence_number)
     for _ in range(10_000):
         if digest is not None:
@@ -188,9 +188,9 @@ def test_large_values_and_deadlines_survive_an_install_in_pieces(
 
 def test_compiled_rules_find_what_notes_an_operation(tmp_path: FilePath) -> None:
     """Otherwise nobody knows which operation a process on disk died of (GUARD-4)."""
-    watched = WatchedService(RedisService(), Telemetry(0, lambda: 0, dict))
+    watched = LoggedService(RedisService(), Telemetry(0, lambda: 0, dict))
 
-    assert KeptService(watched, Disk(tmp_path).keep).hooks.execution is watched.execution
+    assert DurableService(watched, Disk(tmp_path).keep).hooks.execution is watched.execution
 
 
 def test_a_state_that_is_not_what_its_digest_says_is_not_kept(tmp_path: FilePath) -> None:
@@ -199,7 +199,7 @@ def test_a_state_that_is_not_what_its_digest_says_is_not_kept(tmp_path: FilePath
     inner = Searched()
     fetch = inner.fetch
     inner.fetch = lambda number, path: (fetch(number, path) or b"")[:: -1 if len(path) == 3 else 1]
-    service = KeptService(inner, Disk(tmp_path).keep)
+    service = DurableService(inner, Disk(tmp_path).keep)
     run(service, 1, b"SET", b"key", b"xy")
     with pytest.raises(InvariantViolation, match="has its digest"):
         digest_of(service, 1)

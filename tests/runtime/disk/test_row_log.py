@@ -16,7 +16,7 @@ from quorate.host import system
 from quorate.lab.sim.disk import leaves_of
 from quorate.messages import leaves as pieces
 from quorate.runtime.disk import durable_service
-from quorate.runtime.disk.durable_service import KeptService
+from quorate.runtime.disk.durable_service import DurableService
 from quorate.services.table import TableService
 from quorate.state import ImmutableCodec, Shape, Table
 from quorate.state.table import Table as PythonTable
@@ -50,7 +50,7 @@ class Replica:
         self.log.close()
         self.log = StateLog(self.folder, OWNER, SEGMENT, garbage_bytes=0, room=STATE.sector)
         inner = Service(self.kind, self.bits)
-        self.table, self.service = inner.table, KeptService(inner, self.keep)
+        self.table, self.service = inner.table, DurableService(inner, self.keep)
         self.number, self.durable = self.stable, {self.stable: self.durable[self.stable]}
         leaves, damage = self.log.load(self.stable)
         self.service.begin(self.stable, leaves)
@@ -256,7 +256,7 @@ def test_a_restart_holds_the_state_only_once(tmp_path, monkeypatch):
 def test_a_transfer_frees_each_piece_and_ends_though_the_disk_hangs(monkeypatch):
     monkeypatch.setattr(durable_service, "PIECE_WAIT_SECONDS", 0.001)
     fetched, left = other_state(Random(1)), []
-    service = KeptService(Service(), lambda number, changes: left.append((number, len(fetched))) or Future())
+    service = DurableService(Service(), lambda number, changes: left.append((number, len(fetched))) or Future())
 
     service.install(5, fetched)
 
@@ -272,6 +272,6 @@ def test_a_subclass_can_read_all_leaves_after_they_are_installed():
             self.seen = dict(leaves)
 
     inner = Reading()
-    KeptService(inner, None).begin(1, other_state(Random(1)))
+    DurableService(inner, None).begin(1, other_state(Random(1)))
 
     assert inner.seen == other_state(Random(1))

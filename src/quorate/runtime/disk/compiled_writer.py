@@ -1,4 +1,4 @@
-"""A `Keeper` that writes votes in native code, either inline or in a thread that does not hold the GIL."""
+"""A `DiskWriter` that writes votes in native code, either inline or in a thread that does not hold the GIL."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from concurrent.futures import Future
 from typing import TypeVar
 
 from quorate.messages.records import Record
-from quorate.runtime.disk.disk_writer import VOTES, Keeper, States
+from quorate.runtime.disk.disk_writer import VOTES, DiskWriter, States
 from quorate.storage.compiled_votes import CompiledJournal
 
 _Result = TypeVar("_Result")
 
 
-class CompiledKeeper(Keeper):
+class CompiledDiskWriter(DiskWriter):
     """Commits votes to a `CompiledJournal`."""
 
     def __init__(self, journal: CompiledJournal, states: States) -> None:
@@ -32,7 +32,7 @@ class CompiledKeeper(Keeper):
         """Whether disk notifications come from the event loop instead of a native driver."""
 
     def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
-        """Write *records*, and call *then* once they are durable. See `Keeper.commit`."""
+        """Write *records*, and call *then* once they are durable. See `DiskWriter.commit`."""
         number, is_finished = self._journal.commit(records)
         if is_finished and not self._unfinished:
             then()
@@ -74,3 +74,6 @@ class CompiledKeeper(Keeper):
         if stable > self._stable:
             self._stable = stable
             self._forget_states(stable)
+
+
+CompiledKeeper = CompiledDiskWriter  # its name until 0.5

@@ -98,7 +98,7 @@ class States(Protocol):
         """Close the files."""
 
 
-class Keeper:
+class DiskWriter:
     """Writes and scrubs a replica's journal and checkpoints in threads. Call its methods on the event loop."""
 
     def __init__(self, journal: CheckedFile, states: States) -> None:
@@ -274,8 +274,8 @@ class Keeper:
             self.when_changed()
 
 
-class PythonKeeper(Keeper):
-    """A `Keeper` that writes votes in a Python thread."""
+class PythonDiskWriter(DiskWriter):
+    """A `DiskWriter` that writes votes in a Python thread."""
 
     def __init__(self, journal: FileJournal, states: States, is_synced: bool) -> None:
         super().__init__(journal, states)
@@ -287,7 +287,7 @@ class PythonKeeper(Keeper):
         """Number of commits in progress."""
 
     def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
-        """Write *records*, and call *then* once they are durable. See `Keeper.commit`."""
+        """Write *records*, and call *then* once they are durable. See `DiskWriter.commit`."""
         loop = asyncio.get_running_loop()
         if self._is_appended_at_once(records):
             then()
@@ -365,3 +365,6 @@ def _speak_of_a_state(records: Sequence[Record]) -> bool:
 
 def _nothing() -> None:
     """Do nothing."""
+
+
+Keeper, PythonKeeper = DiskWriter, PythonDiskWriter  # their names until 0.5

@@ -20,21 +20,21 @@ from quorate.messages.tree import Path as TreePath
 from quorate.net.framing import frame_bytes_max_of
 from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.changed_settings import refuse_unsafe_changes, stored_in
-from quorate.runtime.disk.compiled_writer import CompiledKeeper
-from quorate.runtime.disk.disk_writer import Keeper, PythonKeeper, States
-from quorate.runtime.disk.durable_service import KeptService
-from quorate.runtime.disk.history import (
+from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
+from quorate.runtime.disk.disk_writer import DiskWriter, PythonDiskWriter, States
+from quorate.runtime.disk.durable_service import DurableService
+from quorate.runtime.disk.old_copy import OLD_COPY_FILE
+from quorate.runtime.disk.replay_conditions import (
     founding_version,
     keep_classes,
     record_conditions,
     record_configuration,
     refuse_other_classes,
 )
-from quorate.runtime.disk.old_copy import OLD_COPY_FILE
 from quorate.runtime.disk.results_file import RESULTS_FILE
 from quorate.runtime.disk.stored_state import StoredStates
 from quorate.runtime.driver import Driver, Outlet, PatientDriver
-from quorate.runtime.hand_over import take_over
+from quorate.runtime.exec_state import take_over
 from quorate.runtime.lifetime import has_started, mark_started
 from quorate.runtime.open_links import Roster
 from quorate.services.loading import load_service, resume_service
@@ -65,7 +65,7 @@ class Found(NamedTuple):
     """Why the replica's votes are lost, so that it must recover. None if it has them."""
     damage: str | None
     """Description of a damaged state file, if any."""
-    keeper: Keeper | None
+    keeper: DiskWriter | None
     """The disk writer, or None without persistence."""
     conditions: Conditions | None = None
     """The settings and code recorded with the storage, or None without storage."""
@@ -74,7 +74,7 @@ class Found(NamedTuple):
         """Create the driver that performs the core's effects."""
         if self.keeper is not None:
             return PatientDriver(self.keeper, roster, trace)
-        return Driver(MemoryJournal(), roster, trace)  # see `runtime.hand_over`
+        return Driver(MemoryJournal(), roster, trace)  # see `runtime.exec_state`
 
 
 def storage_of(folder: ReplicaFolder) -> Path:
@@ -173,7 +173,7 @@ def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Fo
         return found._replace(damage=tree.damage, keeper=keeper)
     states = StateLog(place, owner)
     keeper = _keeper_of(journal, states, place, owner, is_synced)
-    kept = KeptService(service, keeper.keep_state)
+    kept = DurableService(service, keeper.keep_state)
     stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
     loaded = states.load(stable)
     if stable:
@@ -181,7 +181,7 @@ def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Fo
     return Found(kept, records, lost, loaded.damage if stable or lost is None else None, keeper, found.conditions)
 
 
-def _begin_with(kept: KeptService, stable: int, leaves: dict[TreePath, bytes], keeper: Keeper) -> None:
+def _begin_with(kept: DurableService, stable: int, leaves: dict[TreePath, bytes], keeper: DiskWriter) -> None:
     """Load the stored state into the service. Raises ConfigurationError if the service cannot read it, which
     `changed_settings` cannot predict for a user's class."""
     try:
@@ -206,12 +206,12 @@ def _check_settings(folder: ReplicaFolder, records: Sequence[Record]) -> None:
     refuse_unsafe_changes(folder, {} if recorded is None else recorded.settings, stored_in(records))
 
 
-def _keeper_of(journal: FileJournal, states: States, place: Path, owner: Owner, is_synced: bool) -> Keeper:
+def _keeper_of(journal: FileJournal, states: States, place: Path, owner: Owner, is_synced: bool) -> DiskWriter:
     """Create the disk writer: the native one if the extension is in use, or else the Python one."""
     if not native.is_used:
-        return PythonKeeper(journal, states, is_synced)
+        return PythonDiskWriter(journal, states, is_synced)
     journal.close()
-    return CompiledKeeper(CompiledJournal(place, owner, journal.records(), is_synced), states)
+    return CompiledDiskWriter(CompiledJournal(place, owner, journal.records(), is_synced), states)
 
 
 def _load(journal: FileJournal, was_there: bool) -> str | None:

@@ -25,7 +25,7 @@ PIECE_WAIT_SECONDS: Final = 1.0
 KeepState = Callable[[int, Mapping[Path, Change]], Future[list[Path]]]
 
 
-class KeptService(ServiceWrapper):
+class DurableService(ServiceWrapper):
     """Wraps *inner* so that `digest` returns a digest only once the checkpoint is on disk.
 
     It satisfies `core.ports.Service`.
@@ -140,3 +140,6 @@ class KeptService(ServiceWrapper):
         data = self.inner.fetch(sequence_number, path) or b""
         require(kind_of_node(path, data, digest) is NodeKind.LEAF, f"the leaf {path} of the state has its digest")
         return data
+
+
+KeptService = DurableService  # its name until 0.5

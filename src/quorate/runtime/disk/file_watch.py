@@ -17,9 +17,9 @@ from quorate.contract.hooks import unwrapped
 from quorate.folders.folder import ReplicaFolder
 from quorate.host.folder_sync import make_folder, write_durably
 from quorate.objects.engine.service import ObjectsService
-from quorate.runtime.disk.disk_writer import RETRY_SECONDS, Keeper
+from quorate.runtime.disk.disk_writer import RETRY_SECONDS, DiskWriter
 from quorate.runtime.disk.durability import Found, make_place, storage_of
-from quorate.runtime.disk.durable_service import KeptService
+from quorate.runtime.disk.durable_service import DurableService
 from quorate.runtime.lifetime import MARKER_FILE
 from quorate.storage.conditions import CONDITIONS_FILE
 
@@ -69,9 +69,9 @@ class FileWatch:
         finally:
             repair.cancel()
 
-    async def _repair_state(self, keeper: Keeper) -> None:
+    async def _repair_state(self, keeper: DiskWriter) -> None:
         await keeper.check_paths()
-        if isinstance(service := self._found.service, KeptService):
+        if isinstance(service := self._found.service, DurableService):
             with suppress(Exception):  # the service's `fetch` may raise anything (GUARD-7); the damage stays reported
                 await service.write_again(lambda: keeper.states.lacks_leaves and keeper.trouble is None)
 

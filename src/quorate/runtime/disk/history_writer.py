@@ -6,7 +6,7 @@ import asyncio
 import logging
 
 from quorate.messages.history import Interval
-from quorate.runtime.disk.disk_writer import Keeper
+from quorate.runtime.disk.disk_writer import DiskWriter
 from quorate.runtime.telemetry import Telemetry
 from quorate.storage.history import HistoryLog
 
@@ -14,7 +14,7 @@ from quorate.storage.history import HistoryLog
 class HistoryWriter:
     """Writes intervals in the disk writer's thread. It satisfies `messages.history.History`."""
 
-    def __init__(self, log: HistoryLog, limit: int, keeper: Keeper, telemetry: Telemetry) -> None:
+    def __init__(self, log: HistoryLog, limit: int, keeper: DiskWriter, telemetry: Telemetry) -> None:
         self._log, self._limit, self._keeper, self._telemetry = log, limit, keeper, telemetry
         self.read = log.read
 

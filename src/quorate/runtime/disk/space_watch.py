@@ -16,7 +16,7 @@ from quorate.contract.hooks import hooks_of
 from quorate.core.replica import Replica
 from quorate.core.reserve import RESERVE_MAX, Space, promised_bytes, reserve_of
 from quorate.folders.folder import ReplicaFolder
-from quorate.runtime.disk.disk_writer import Keeper
+from quorate.runtime.disk.disk_writer import DiskWriter
 from quorate.runtime.disk.durability import Found, storage_of
 from quorate.runtime.node import Node
 from quorate.services.store import tree_of
@@ -82,7 +82,7 @@ class SpaceWatch:
         finally:
             self._jobs.put(None)
 
-    async def _watch(self, node: Node, keeper: Keeper) -> None:
+    async def _watch(self, node: Node, keeper: DiskWriter) -> None:
         tree = tree_of(self._found.service)
         while True:
             grown = self._replica.grown_on_disk()

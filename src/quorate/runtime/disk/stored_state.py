@@ -13,7 +13,7 @@ from quorate.host.folder_sync import sync_folder
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.tree import EMPTY
 from quorate.messages.tree import Path as TreePath
-from quorate.runtime.disk.disk_writer import Keeper
+from quorate.runtime.disk.disk_writer import DiskWriter
 from quorate.storage.patrol import Damage
 from quorate.storage.votes import VOTES_FILE
 from quorate.store.engine import Changes
@@ -54,7 +54,7 @@ class StoredStates:
         """Size of the reusable pages in the file, which never shrinks."""
         return self._engine.reusable_bytes
 
-    def write_with(self, keeper: Keeper) -> None:
+    def write_with(self, keeper: DiskWriter) -> None:
         """Route the store's writes through the disk writer's thread."""
         self._tree.nodes.writer = partial(keeper.keep_state, 0)
 
