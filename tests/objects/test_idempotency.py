@@ -298,6 +298,7 @@ def test_a_repeat_is_recognised_after_a_record_has_gained_a_field_or_another_def
         return with_libraries(HEAD.replace("@quorate.replicated", declared))
 
     def pay(**fields):
+        bank.service.load_version()
         with quorate.once("k"):
             return bank["a"].pay(sys.modules[bank.path.stem].Pay(**fields))
 
@@ -310,6 +311,38 @@ def test_a_repeat_is_recognised_after_a_record_has_gained_a_field_or_another_def
     assert pay(cents=5) == 5
     with pytest.raises(quorate.KeyReused):
         pay(cents=5, note="other")
+
+
+@pytest.mark.parametrize("first", [{}, {"cents": 5}])
+def test_a_changed_default_makes_no_other_call_a_repeat(bank_of, first):
+    def pay(**arguments):
+        bank.service.load_version()
+        with quorate.once("k"):
+            return bank["a"].pay(**arguments)
+
+    body = "n: int = 0\ndef pay(self, to: str, cents: int = {}) -> int:\n    self.n += cents\n    return self.n"
+    bank = bank_of(body.format(5))
+    assert pay(to="x", **first) == 5
+    bank.switch(body.format("10, note: str = ''"))
+    assert pay(note="", cents=5, to="x") == pay(to="x", **first) == 5
+    with pytest.raises(quorate.KeyReused):
+        pay(to="x", cents=10)
+
+
+def test_an_alias_is_its_field_in_a_repeat(bank_of):
+    def head(fields):
+        declared = f"class Pay(pydantic.BaseModel, alias_generator=str.upper):\n    {fields}\n@quorate.replicated"
+        return with_libraries(HEAD.replace("@quorate.replicated", declared))
+
+    def pay(**members):
+        return bank.ask(with_key(encode_call("Account", "a", "pay.json", {"it": members}), "k"), False)
+
+    body = "n: int = 0\ndef pay(self, it: Pay) -> int:\n    self.n += it.cents\n    return self.n"
+    bank = bank_of(body, head("cents: int"))
+    assert isinstance(decode_answer(first := pay(CENTS=5)), Returned)
+    bank.switch(body, head("cents: int; mode: str = 'std'"))
+    assert pay(CENTS=5, MODE="std") == pay(cents=5) == first
+    assert b"KeyReused" in pay(CENTS=5, MODE="quick")
 
 
 def test_an_outcome_of_format_5_is_found_in_format_6(replica_of):

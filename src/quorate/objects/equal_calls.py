@@ -1,7 +1,10 @@
 """The canonical form of an operation, by which a repeat under an idempotency key is recognised.
 
-It is the same for equal arguments: names, dictionaries and sets are sorted, numbers count by their value, and
-parameters and fields are left out while they have their default. It is part of the state format.
+It is the same for equal arguments: names, dictionaries and sets are sorted, numbers count by their value, and omitted
+parameters and fields get their defaults. It is part of the state format.
+
+A later version of the classes may have more parameters and fields. So the form lists those that the first call knew,
+and a repeat leaves out any other that has its default.
 """
 
 from __future__ import annotations
@@ -13,7 +16,9 @@ from datetime import datetime
 from decimal import Decimal
 from functools import partial
 from hashlib import sha256
-from typing import Any, Final
+from struct import pack, unpack
+from typing import Any, Final, NamedTuple
+from zlib import crc32
 
 import msgspec
 from msgspec.msgpack import Ext
@@ -25,11 +30,13 @@ from quorate.objects.json_calls import NO_CLASSES, JsonMethod
 from quorate.objects.methods import BY_POSITION, Method
 from quorate.objects.served import Served
 from quorate.objects.values import codec
+from quorate.objects.values.annotations import is_pydantic_class
 from quorate.objects.values.display import alternatives, as_json_value, item_types
 from quorate.objects.values.forms import FORMS, TEXT
 from quorate.objects.values.hints import ANY, Collection, Dictionary, Record, Row, Type
 from quorate.objects.values.instances import ITEMS, MEMBER, Parts, StandIn, layout_of
 from quorate.objects.values.order import sort_key
+from quorate.objects.values.records import input_names
 from quorate.objects.values.scopes import Scope
 
 _UNREADABLE: Final = (LookupError, TypeError, ValueError, AttributeError, ArithmeticError, RecursionError)
@@ -39,26 +46,38 @@ _DEPTH_MAX: Final = 50
 _Defaults = Mapping[str, Callable[[], Any] | None]
 
 
+class CanonicalForm(NamedTuple):
+    """What equal calls have in common."""
+
+    members: bytes
+    """The sorted checksums of the names of the parameters and fields that count even at their default."""
+    calls: bytes
+
+
 @with_equal_nesting
-def canonical_form(served: Served, operation: bytes, state_format: int) -> bytes | None:
-    """Return the canonical form, or None if the operation has no types or cannot be read."""
+def canonical_form(served: Served, operation: bytes, state_format: int, known: bytes | None) -> CanonicalForm | None:
+    """Return the canonical form, or None if the operation has no types or cannot be read. For a repeat, *known* is the
+    first call's `members`."""
     with suppress(msgspec.DecodeError, *_UNREADABLE):
         calls, forms = decode_calls(operation), []
+        members = set() if known is None else set(unpack(f">{len(known) // 4}I", known))
         for call in calls[1:] if calls[:1] == [WITH_TYPES] else ():
             stored, method = method_of(served, call, state_format)
             given = codec.read_arguments(call.arguments, NO_CLASSES, is_strict=False)[0]
-            arguments = _Arguments(stored.scope, is_json=isinstance(method, JsonMethod)).of_call(method, given)
-            forms.append((stored.name, call.name, call.method, arguments))
-        return encode_plain(forms) if forms else None
+            encoder = _Arguments(
+                stored.scope, members, is_json=isinstance(method, JsonMethod), is_repeat=known is not None
+            )
+            forms.append((stored.name, call.name, call.method, encoder.of_call(method, given)))
+        return CanonicalForm(pack(f">{len(members)}I", *sorted(members)), encode_plain(forms)) if forms else None
     return None
 
 
 class _Arguments:
     """Encodes values that were decoded without classes. A compound one becomes a digest, which is computed once even if
-    the arguments refer to it a million times."""
+    the arguments refer to it a million times. A first call adds to *members*."""
 
-    def __init__(self, scope: Scope, *, is_json: bool) -> None:
-        self._scope, self._is_json = scope, is_json
+    def __init__(self, scope: Scope, members: set[int], *, is_json: bool, is_repeat: bool) -> None:
+        self._scope, self._known, self._is_json, self._is_repeat = scope, members, is_json, is_repeat
         self._digests: dict[tuple[int, Type], tuple[bytes, Any]] = {}
         """Holds each value too, so that its id stays unique."""
         self._defaults: dict[tuple[object, Type], bytes | None] = {}
@@ -66,8 +85,10 @@ class _Arguments:
 
     def of_call(self, method: Method, given: dict[str, Any]) -> bytes:
         given.pop(BY_POSITION, None)
-        defaults = {name: partial(method.defaults.get, name) for name in method.defaults}
-        return self._members(given, method.types, defaults)
+        defaults = {
+            name: partial(method.defaults.get, name) if name in method.defaults else None for name in method.types
+        }
+        return self._members(method.name, given, method.types, defaults)
 
     def _value(self, value: Any, declared: Type = ANY) -> bytes:
         if (kind := type(value)) is float or kind is Decimal:
@@ -106,24 +127,35 @@ class _Arguments:
         elif parts.base and MEMBER not in fields:
             fields[""] = parts.base[0]
         layout = self._scope.find(parts.name, parts.module)
-        return b"." + codec.write(parts.name) + self._members(fields, {}, {} if layout is None else layout.fields)
+        return (
+            b"."
+            + codec.write(parts.name)
+            + self._members(parts.name, fields, {}, {} if layout is None else layout.fields)
+        )
 
     def _json_object(self, value: dict[str, Any], declared: Type) -> bytes:
         if not isinstance(declared, Record):
-            return b"{" + self._members(value, dict.fromkeys(value, declared.parts[-1] if declared.parts else ANY), {})
-        layout = layout_of(declared.cls)
-        return b"{" + self._members(value, declared.fields, {} if layout is None else layout.fields)
+            of_values = dict.fromkeys(value, declared.parts[-1] if declared.parts else ANY)
+            return b"{" + self._members("", value, of_values, {})
+        defaults = {} if (layout := layout_of(declared.cls)) is None else layout.fields
+        return b"{" + self._members(declared.name, _without_aliases(value, declared), declared.fields, defaults)
 
-    def _members(self, members: dict[str, Any], types: Mapping[str, Type], defaults: _Defaults) -> bytes:
-        kept = []
-        for name, value in members.items():
-            declared = types.get(name, ANY) if self._is_json else ANY
-            written, make = self._value(value, declared), defaults.get(name)
-            if make is not None and (make, declared) not in self._defaults:
-                self._defaults[make, declared] = self._default(make(), declared)
-            if written != self._defaults.get((make, declared)):
-                kept.append(codec.write(name) + written)
-        return _sorted(kept)
+    def _members(self, owner: str, given: dict[str, Any], types: Mapping[str, Type], defaults: _Defaults) -> bytes:
+        types = types if self._is_json else {}
+        written = {name: self._value(value, types.get(name, ANY)) for name, value in given.items()}
+        for name, make in defaults.items():
+            member = crc32(f"{owner}.{name}".encode())
+            if not self._is_repeat:
+                self._known.add(member)
+            if make is None or (name in written) == (member in self._known):
+                continue
+            if (key := (make, types.get(name, ANY))) not in self._defaults:
+                self._defaults[key] = self._default(make(), key[1])
+            if name not in written and (default := self._defaults[key]) is not None:
+                written[name] = default
+            elif name in written and written[name] == self._defaults[key]:
+                del written[name]
+        return _sorted(codec.write(name) + one for name, one in written.items())
 
     def _default(self, value: Any, declared: Type) -> bytes | None:
         """Encode a default as if a client had sent it. Return None for a sentinel, which none can send."""
@@ -131,6 +163,14 @@ class _Arguments:
             sent = value if type(value) in codec.ATOMS else codec.read(codec.write(value), NO_CLASSES)
             return self._value(as_json_value(sent, declared) if self._is_json else sent, declared)
         return None
+
+
+def _without_aliases(value: dict[str, Any], record: Record) -> dict[str, Any]:
+    """Give the members of a JSON object the names of their fields, unless that could make different objects equal."""
+    aliases = input_names(record.cls) if is_pydantic_class(record.cls) else {}
+    names = {alias: name for name, alias in aliases.items() if alias != name}
+    renamed = {names.get(key, key): one for key, one in value.items()}
+    return renamed if len(renamed) == len(value) and names.keys().isdisjoint(record.fields) else value
 
 
 def _only(declared: Type, *kinds: type[Type]) -> Type:

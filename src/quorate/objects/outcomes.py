@@ -7,12 +7,13 @@
 
 An id is a hash of the key and its scope. Times include `timers.time_offset`, so a clock reset changes no retention.
 
-From state format 6 on, `_CANONICAL` and a fingerprint of the call's canonical form (`equal_calls`) precede the answer.
-The first fingerprint still counts, as a new version of the classes may have other defaults.
+From state format 6 on, the answer follows the call's canonical form (`equal_calls`): `_CANONICAL`, its fingerprint, and
+its members after their length. The first fingerprint still counts, as a new version may have other defaults.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from hashlib import sha256
 from typing import Final, NamedTuple
 
@@ -39,6 +40,8 @@ _NUMBER_BYTES: Final = 8
 _NO_ID: Final = bytes(_HASH_BYTES)
 _CANONICAL: Final = b"\xc1"
 """No answer begins with this byte, which msgpack never uses."""
+_LENGTH_BYTES: Final = 3
+_MEMBERS_AT: Final = len(_CANONICAL) + _HASH_BYTES + _LENGTH_BYTES
 
 
 class Caller(NamedTuple):
@@ -63,27 +66,27 @@ class Caller(NamedTuple):
         account = owner if owner and is_shared else client
         return cls(client, owner, encode(context.prefixes), context.time + time_offset(rows), bytes_max, account)
 
-    def fingerprint_of(self, canonical_form: bytes | None) -> bytes:
+    def fingerprint_of(self, members: bytes, calls: bytes) -> bytes:
         """Return what precedes the answer in the outcome of a call with this canonical form."""
-        return b"" if canonical_form is None else _CANONICAL + _hash(self.rights + canonical_form)
+        return _CANONICAL + _hash(self.rights + calls) + len(members).to_bytes(_LENGTH_BYTES) + members
 
 
 class Attempt:
-    """One attempt to execute a keyed operation."""
+    """One attempt to execute a keyed operation. *canonical* returns its `Caller.fingerprint_of`, given the members of
+    an earlier attempt if there was one."""
 
-    def __init__(self, keyed: Keyed, caller: Caller, canonical_fingerprint: bytes) -> None:
+    def __init__(self, keyed: Keyed, caller: Caller, canonical: Callable[[bytes | None], bytes]) -> None:
         self._retention, self._caller = keyed.seconds * 1_000_000, caller
         # The client may have joined its organisation since the first attempt.
         self._ids = [_hash(scope + keyed.key.encode()) for scope in (caller.owner, caller.client) if scope]
         self._fingerprint = _hash(caller.rights + keyed.operation)
-        self._canonical = canonical_fingerprint
+        self._canonical = canonical
 
     def first_answer(self, rows: Rows, state_format: int) -> bytes | None:
         """Return the stored answer, or None if the operation is to be executed. Raises KeyReused or TooManyKeys."""
         for row in filter(None, [rows.get(_OUTCOME + one) for one in self._ids]):
-            if row.startswith(self._fingerprint) or (
-                self._canonical and row.startswith(self._canonical, _HEADER_BYTES)
-            ):
+            first = _canonical_in(row)
+            if row.startswith(self._fingerprint) or (first and first == self._canonical(first[_MEMBERS_AT:])):
                 return _answer_in(row)
             raise _reused(_answer_in(row), state_format)
         if _usage(rows, self._caller.account) >= (limit := self._caller.bytes_max):
@@ -103,13 +106,19 @@ class Attempt:
             index.insert(name, 0)
             _note_earliest(rows, index)
         rows.put(_LIST + name, self._ids[0])
-        rows.put(_OUTCOME + self._ids[0], self._fingerprint + (following or _NO_ID) + self._canonical + answer)
+        rows.put(_OUTCOME + self._ids[0], self._fingerprint + (following or _NO_ID) + self._canonical(None) + answer)
         _charge(rows, self._caller.account, OVERHEAD_BYTES + len(answer))
 
 
+def _canonical_in(row: bytes) -> bytes:
+    if not row.startswith(_CANONICAL, _HEADER_BYTES):
+        return b""
+    members_at = _HEADER_BYTES + _MEMBERS_AT
+    return row[_HEADER_BYTES : members_at + int.from_bytes(row[members_at - _LENGTH_BYTES : members_at])]
+
+
 def _answer_in(row: bytes) -> bytes:
-    has_canonical = row.startswith(_CANONICAL, _HEADER_BYTES)
-    return row[_HEADER_BYTES + has_canonical * (len(_CANONICAL) + _HASH_BYTES) :]
+    return row[_HEADER_BYTES + len(_canonical_in(row)) :]
 
 
 def _reused(answer: bytes, state_format: int) -> KeyReused:

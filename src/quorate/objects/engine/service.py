@@ -148,7 +148,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _execute_once(self, keyed: Keyed, context: Context) -> bytes:
         """Return the stored answer, or execute the operation and store its answer."""
         caller = self.caller_of(context)
-        attempt = outcomes.Attempt(keyed, caller, self.canonical_fingerprint(keyed.operation, caller, context))
+        attempt = outcomes.Attempt(keyed, caller, partial(self.canonical_fingerprint, keyed.operation, caller, context))
         self.request_budget[0] -= ROW_WORK
         try:
             if (answer := attempt.first_answer(self.table, context.state_format)) is not None:
@@ -171,11 +171,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """Describe the sender of a keyed operation."""
         return outcomes.Caller.of(self.table, context, self.authority, self.once_bytes_per_client_max)
 
-    def canonical_fingerprint(self, operation: bytes, caller: outcomes.Caller, context: Context) -> bytes:
+    def canonical_fingerprint(
+        self, operation: bytes, caller: outcomes.Caller, context: Context, known: bytes | None = None
+    ) -> bytes:
         """Return the fingerprint that equal calls share, or nothing if only the same bytes count as a repeat."""
         if context.state_format < features.EQUAL_CALLS or (served := self.active.prepare(context)) is None:
             return b""
-        return caller.fingerprint_of(canonical_form(served, operation, context.state_format))
+        form = canonical_form(served, operation, context.state_format, known)
+        return b"" if form is None else caller.fingerprint_of(*form)
 
     def _execute(self, operation: bytes, context: Context) -> bytes:
         served = self.active.prepare(context)
