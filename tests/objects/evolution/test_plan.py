@@ -88,6 +88,17 @@ def test_a_renamed_field_of_the_class_gets_the_same_warning(bank_of):
     assert not bank.plan(AFTER).may_lose_values
 
 
+def test_the_plan_names_a_member_that_an_enum_in_a_record_has_lost(bank_of):
+    def with_states(members):
+        return head("state: State").replace("import *", f"import *\nimport enum\nclass State(enum.Enum): {members}")
+
+    bank = bank_of(CERTS, with_states("OPEN = 1; DONE = 2"))
+    bank["a"].do("")
+    plan = bank.plan(CERTS, with_states("OPEN = 1; CLOSED = 2"))
+    assert (plan.changes, plan.may_lose_values) == (["State.DONE: member removed"], True)
+    assert not bank.plan(CERTS, with_states("OPEN = 1; CLOSED = 2; DONE = 2")).warnings
+
+
 def test_a_renamed_record_is_compared_with_its_predecessor(bank_of):
     bank = bank_of(CERTS, head(OLD))
     plan = bank.plan(CERTS.replace("Cert", "Proof"), head("name: str").replace("Cert", "Proof"))

@@ -22,6 +22,7 @@ from quorate.objects.evolution.conversions import Annotations, Stage, note_annot
 from quorate.objects.evolution.fingerprints import LABEL, digest_of_code
 from quorate.objects.evolution.moves import homes_after, renamed_after
 from quorate.objects.evolution.near_misses import misplaced, near_misses
+from quorate.objects.evolution.record_changes import enums_in
 from quorate.objects.format_2.classes import shape_of
 from quorate.objects.values.codec import write
 from quorate.objects.values.hints import Either, Type, classes_of, record_of
@@ -165,6 +166,8 @@ class Catalogue(msgspec.Struct, array_like=True):
     """Whether clocks and `random` give the agreed values in methods (`objects.code.agreed_values`)."""
     version_format: int = 0
     """The state format in which the version was activated, or 0 if that was before format 6."""
+    enums: dict[str, list[str]] = {}
+    """The names of the members of each enum in a field, from format 6 on."""
 
     def name_of(self, kind: Kind) -> str:
         """Return a class's storage name. It is module-qualified if the short name was taken, and survives a move."""
@@ -180,9 +183,9 @@ read_catalogue: Final = msgspec.msgpack.Decoder(Catalogue).decode
 
 
 def write_catalogue(catalogue: Catalogue) -> bytes:
-    """Encode the catalogue. State formats 4, 5 and 6 have each added one field."""
+    """Encode the catalogue. State formats 4, 5 and 6 have each added fields."""
     end = (
-        None if catalogue.version_format else -1 if catalogue.has_agreed_values else -2 if catalogue.is_portable else -3
+        None if catalogue.version_format else -2 if catalogue.has_agreed_values else -3 if catalogue.is_portable else -4
     )
     return msgspec.msgpack.encode(msgspec.structs.astuple(catalogue)[:end])
 
@@ -196,6 +199,7 @@ def updated(
     if state_format >= features.PORTABLE_ENVIRONMENT and version not in (catalogue.version, catalogue.lenient):
         new.is_portable, new.has_agreed_values = True, state_format >= features.AGREED_VALUES
         new.version_format = state_format if state_format >= features.VERSION_FORMAT else 0
+        new.enums = enums_in(own) if new.version_format else {}
     new.homes, objections = homes_after(catalogue.homes, catalogue.renamed, own)
     new.renamed = renamed_after(catalogue.renamed, catalogue.homes, new.homes)
     for name in dict.fromkeys(kind.name for kind in own):

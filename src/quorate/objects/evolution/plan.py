@@ -40,7 +40,7 @@ class Plan(NamedTuple):
     unreadable: Sequence[str] = ()
     """Stored records that the version could not read. The commands refuse it, like a class's field without default."""
     may_lose_values: bool = False
-    """Whether one of the warnings is about a field that seems renamed without a migration."""
+    """Whether one of the warnings is about a field that seems renamed without a migration, or a lost member."""
 
 
 def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, state_format: int) -> Plan:
@@ -62,10 +62,19 @@ def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, sta
             warnings += likely_mistakes(history, kind)
             if history.declared is not None and after.classes[name].level <= history.level:
                 warnings += hidden_by_properties(name, history.declared.fields, kind)
+    for member in _removed_members(before, after):
+        changes.append(f"{member}: member removed")
+        losses.append(f"stored values with `{member}` could not be read: keep that name as an alias, or migrate them")
     changes += _new_rules(before, after, own.values())
     if version == before.version and before.version_format < features.VERSION_FORMAT <= state_format:
         warnings.append(_OLD_RULES.format(version=version, state_format=state_format))
     return Plan(changes, warnings + losses + unsorted_sets(kinds), objections, unreadable, bool(losses))
+
+
+def _removed_members(before: Catalogue, after: Catalogue) -> Iterator[str]:
+    """Members of an enum are stored by name."""
+    for enum, members in after.enums.items():
+        yield from (f"{enum}.{name}" for name in before.enums.get(enum, ()) if name not in members)
 
 
 def _new_rules(before: Catalogue, after: Catalogue, kinds: Iterable[Kind]) -> list[str]:

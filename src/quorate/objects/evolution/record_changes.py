@@ -1,13 +1,14 @@
-"""Compares the records inside a field with those of the version in force, for the plan of an upgrade."""
+"""Compares the records and enums inside a field with those of the version in force, for the plan of an upgrade."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from enum import Enum
 from typing import NamedTuple
 
 from quorate.objects.classes import Kind
 from quorate.objects.evolution.sketches import Sketch, records_in, sketch_of
-from quorate.objects.values.hints import Record
+from quorate.objects.values.hints import Record, classes_of
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.scopes import Renamed
 
@@ -52,3 +53,9 @@ def record_changes(kind: Kind, field: str, before: Sketch, renamed: Renamed) -> 
         yield RecordChange(
             record, [one for one in old if one not in new], [one for one in new if one not in old], changed
         )
+
+
+def enums_in(kinds: Iterable[Kind]) -> dict[str, list[str]]:
+    """Return the names of the members, and of their aliases, of each enum that a field's annotation leads to."""
+    found = classes_of(declared for kind in kinds for declared in kind.types.values())
+    return dict(sorted((cls.__qualname__, list(cls.__members__)) for cls in found if issubclass(cls, Enum)))
