@@ -11,6 +11,7 @@ from decimal import Decimal
 from importlib import import_module
 from pathlib import Path
 
+import pydantic
 import pytest
 
 import quorate
@@ -48,6 +49,31 @@ def exported(cluster, before_each=lambda operation: None):
     file, fractions = io.BytesIO(), []
     asyncio.run(Export(ask, file, fractions.append).run())
     return [json.loads(line) for line in file.getvalue().splitlines()], fractions
+
+
+class Debit(pydantic.BaseModel):
+    amount: int
+    pin: pydantic.SecretStr = pydantic.SecretStr("1234")
+    _checked: bool = True
+
+
+class Credit(Debit):
+    pass
+
+
+@quorate.replicated
+class Ledger:
+    entries: quorate.Log[Debit | Credit] = quorate.Log()
+
+    def fill(self) -> None:
+        self.entries.extend([Debit(amount=5), Credit(amount=5)])
+
+
+def test_records_keep_their_class_their_secrets_and_their_private_attributes():
+    (cluster := LocalCluster()).open(Ledger, "a").fill()
+    fields = {"amount": 5, "pin": "1234", "_checked": True}
+    values = [line["value"] for line in exported(cluster)[0] if "value" in line]
+    assert values == [{"$type": "Debit", **fields}, {"$type": "Credit", **fields}]
 
 
 def keys_in(lines, name, field):

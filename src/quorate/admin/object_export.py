@@ -21,7 +21,7 @@ from quorate.objects.classes import NAMES
 from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
 from quorate.objects.json_calls import NO_CLASSES, describe_error
 from quorate.objects.values import codec
-from quorate.objects.values.display import as_json_value
+from quorate.objects.values.display import as_exported
 
 _OBJECTS_PER_READ: Final = 100
 _RESTARTS_MAX: Final = 3
@@ -119,7 +119,7 @@ class Export:
 
     def _write(self, kind: str, name: str, members: dict[str, Any]) -> None:
         try:
-            line = {"class": kind, "name": name, **as_json_value(members, may_abridge=False)}
+            line = {"class": kind, "name": name, **as_exported(members)}
         except ValueError:
             raise RequestFailed(f"a value of {kind} {name!r} has too many parts: keep them in a Map or Log") from None
         self._file.write(json.dumps(line).encode() + b"\n")

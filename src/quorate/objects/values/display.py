@@ -32,9 +32,9 @@ from quorate.objects.values.hints import (
     Type,
     record_of,
 )
-from quorate.objects.values.instances import StandIn, generic_origin_of, member_name, plain
+from quorate.objects.values.instances import PRIVATE, StandIn, generic_origin_of, member_name, plain
 from quorate.objects.values.records import allows_extras
-from quorate.objects.values.texts import has_text_form, text_of
+from quorate.objects.values.texts import has_text_form, text_of, text_parts
 
 Classes = Mapping[tuple[str, str], type]
 """Classes by name and module."""
@@ -50,6 +50,12 @@ def as_json_value(value: Any, declared: Type = ANY, *, may_abridge: bool = True,
     Parts beyond the first million become "...", or raise ValueError unless *may_abridge*. Given the *classes* of
     its records, each shows only the fields that pydantic would send, wherever it is."""
     return _Converter(may_abridge, classes).convert(value, declared)
+
+
+def as_exported(value: Any) -> Any:
+    """Convert a value without hiding any of its data: each record names its class in `$type` and has its private
+    attributes, and secrets are not masked. Raises ValueError beyond a million parts."""
+    return _ExportConverter(False, None).convert(value, ANY)
 
 
 def as_text(value: Any) -> str:
@@ -154,6 +160,18 @@ class _Converter:
         if value:
             return dict(pairs) if all(type(key) is str for key in value) else pairs
         return {} if of_key.hint in (str, Any) or (is_text(of_key) and has_feature(features.PLAIN_JSON)) else []
+
+
+class _ExportConverter(_Converter):
+    def _expand(self, value: Any, options: list[Type]) -> Any:
+        return super()._expand(text_parts(value)[1] if has_text_form(value) else value, options)
+
+    def _instance(self, value: StandIn, records: list[Record]) -> Any:
+        converted = super()._instance(value, records)
+        if value.parts.base:
+            return converted
+        private = (value.parts.attributes or {}).get(PRIVATE) or {}
+        return {"$type": value.parts.name} | converted | self.convert(private, ANY)
 
 
 def item_types(declared: Type, value: Any) -> Any:
