@@ -2,10 +2,10 @@
 
 from bisect import bisect_left
 from functools import cache
-from typing import get_args
+from typing import get_args, get_type_hints
 
 import pytest
-from msgspec.structs import asdict, fields, replace
+from msgspec.structs import asdict, replace
 
 from quorate import native
 from quorate.client.changes import DesiredChange, check_proposed, next_step
@@ -19,7 +19,7 @@ from support.samples import long_except
 FIRST = configuration_of(4)
 KEYS = [member.public_key for member in FIRST.replicas]
 USUAL = Settings(checkpoint_interval=2)
-LIVE = {field.name: field.type for field in fields(Settings) if field.name not in NEVER_LIVE}
+LIVE = {name: hint for name, hint in get_type_hints(Settings).items() if name not in NEVER_LIVE}
 ENDS = ("lowest", "lowest above 0", "highest")
 
 

@@ -75,7 +75,7 @@ type Turn<T> = Result<T, Stop>;
 pub struct Grant {
     /// Whether it may use the cluster, and change what it likes.
     is_ordinary: bool,
-    /// Whether it has suspensions (STUCK-9), which only Python applies and removes.
+    /// Whether it has suspensions (`core.penalties`), which only Python applies and removes.
     is_suspended: bool,
     prefixes: Py<PyAny>,
     is_administrator: Py<PyAny>,
