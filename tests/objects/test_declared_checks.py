@@ -325,7 +325,8 @@ def test_a_stored_value_that_breaks_a_new_constraint_can_be_read_and_corrected(b
         with pytest.raises(pydantic.ValidationError):
             ledger.add(where, -6)
     with pytest.raises(pydantic.ValidationError):
-        ledger.set_first(-4)
+        ledger.set_first(-6)
+    ledger.set_first(-4)
     ledger.set_first(3)
     assert ledger.first() == [3] * 4
 
@@ -373,8 +374,7 @@ def test_what_cannot_be_enforced_or_stored_is_named_and_refused():
     odd = (replica := replica_of(Odd)).open(Odd, "a")
     with pytest.raises(TypeError, match=r"Odd.count\(numbers\) cannot be enforced"):
         odd.count([1])
-    with pytest.raises(TypeError, match="InitVar"):
-        odd.log_in(Login("x"))
+    odd.log_in(Login("x"))
     with pytest.raises(pydantic.ValidationError):
         odd.add_up([1, -1])
     assert call_json(replica, Odd, "log_in", login={})["origin"] == "arguments"

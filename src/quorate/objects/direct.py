@@ -152,6 +152,7 @@ def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
         stored.kind.name: {
             name: _plan(served, stored, method, state_format)
             for name, method in _methods(served, stored, state_format).items()
+            if method.only_reads or stored.enforcement is None or stored.enforcement.is_quick
         }
         for stored in served.classes.values()
         if served.is_the_only_one(stored) and _is_ordinary(stored) and stored.kind.full_name not in served.kept
@@ -194,6 +195,8 @@ def _plan(served: Served, stored: StoredClass, method: Method, state_format: int
     is_free = kind.has_simple_fields and state_format < features.UNIFORM_LIMITS  # see `is_exempt`
     arguments, result = stored.codecs_of(method)
     function: Callable[..., Any] = method.run if parameters is None else partial(call_nested, method.function)
+    if enforcement is not None and enforcement.checks_calls:
+        function = partial(enforcement.run_alone, function)
     return Plan(
         cls=kind.cls,
         prefix=f"{stored.name}/",

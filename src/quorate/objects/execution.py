@@ -9,6 +9,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from functools import cache, partial
 from random import Random
 from typing import Any, Final, Protocol
 from zlib import crc32
@@ -25,6 +26,7 @@ from quorate.objects.calls import JSON_SUFFIX, Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
 from quorate.objects.deliveries import GIVE_BACK, Delivering
 from quorate.objects.descriptors import unreadable
+from quorate.objects.enforcement import CallChecks, unchanged_fields
 from quorate.objects.evolution import indexing
 from quorate.objects.evolution.migrations import ONLY_IN_METHODS
 from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
@@ -141,6 +143,10 @@ def _with_defaults(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> b
     return row
 
 
+def _values_in(stored: StoredClass, row: bytes | None) -> dict[str, Any]:
+    return stored.read(row).values if row else {}
+
+
 class Execution:
     """Runs the calls of one operation, whose changes go into *rows*. It is a `surroundings.Host`."""
 
@@ -226,10 +232,12 @@ class Execution:
         if has_types and method is not SHOW:
             write = self._served.without_lost_fields(write)
         if call.method in EVERY or method is SHOW:
-            return write(self._call_of_every_class(stored, call, bound, has_types))
+            with CallChecks(stored.enforcement, {}):
+                return write(self._call_of_every_class(stored, call, bound, has_types))
         if stored.is_neutral and has_types:
             write = self._served.write_for_any_client
-        return as_one_call(self._run, stored, call.name, method, bound, write, call)
+        with CallChecks(stored.enforcement, bound):
+            return as_one_call(self._run, stored, call.name, method, bound, write, call)
 
     def _refuse_unless_open(self, stored: StoredClass, method: Method, call: Call) -> None:
         """Raise unless this client may send the call at all."""
@@ -298,7 +306,8 @@ class Execution:
         except Exception as error:
             mark_outdated(error)
             raise
-        as_one_call(self._run, stored, timer.name, method, arguments, lambda _: b"")
+        with CallChecks(stored.enforcement, arguments):
+            as_one_call(self._run, stored, timer.name, method, arguments, lambda _: b"")
 
     def _run(
         self,
@@ -368,6 +377,10 @@ class Execution:
                 loaded.instance.__dict__[field] = rows.get(_TOKEN + stored.name.encode()) or 0
             self.hashes[id(loaded.instance)] = 1 + crc32(key)
             as_it_was = None if is_stored else loaded.source or loaded.row(is_stored=False)
+            if stored.enforcement is not None:
+                stored.enforcement.watch(
+                    loaded.instance, partial(_values_in, stored, row and rows.get(key)), is_opened=bool(self._used)
+                )
             self._used[key] = _Used(name, loaded, row is None, as_it_was)
         return self._used[key].loaded.instance
 
@@ -456,7 +469,9 @@ class Execution:
     def _check_fields(self, loaded: Loaded, row: bytes) -> None:
         enforcement = loaded.stored.enforcement
         if enforcement is not None and enforcement.fields and (old := self._rows.get(loaded.key)) != row:
-            enforcement.check_fields(vars(loaded.instance), lambda: loaded.stored.read(old).values if old else {})
+            before = cache(partial(_values_in, loaded.stored, old))
+            unchanged = unchanged_fields(loaded.stored.header, old, row) if old else ()
+            enforcement.check_fields(vars(loaded.instance), before, unchanged)
 
     def _fields(self, stored: StoredClass, name: str, has_types: bool) -> Any:
         self._used, self.hashes, self._only_reads = {}, {}, False

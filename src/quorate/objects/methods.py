@@ -14,6 +14,7 @@ import msgspec
 from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.objects import calls
+from quorate.objects.inner_calls import unguarded
 from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import with_default
@@ -53,6 +54,7 @@ class Method:
         self.owner: Final = owner
         self.name: Final = name
         self.title: Final = f"{owner.__name__}.{name}"
+        function = unguarded(function)
         self.function: Final = function
         self.only_reads: Final[bool] = getattr(function, READS, only_reads)
         self.is_async: Final = inspect.iscoroutinefunction(function)

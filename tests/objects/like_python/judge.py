@@ -9,7 +9,6 @@ from objects.like_python.programs import Call, Program
 from objects.like_python.worlds import PLAIN, QUORATE, Compiled, InProcess, Replicated
 
 REFUSALS = {
-    "an argument whose checks need an InitVar": "its `InitVar` does not travel",
     "one value in two rows": r"one \w+ is stored both in .* where it would become two",
     "two keys with one place": r"cannot tell apart a \w+ and a \w+ with the same value",
 }

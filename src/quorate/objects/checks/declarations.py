@@ -33,7 +33,7 @@ def _problems(kind: Kind) -> Iterator[str]:
     for method in kind.methods.values():
         for name, declared in method.types.items():
             for reason in filter(None, map(why_unrepeatable, classes_of([declared]))):
-                yield f"{method.title}({name}) takes only JSON: {reason}"
+                yield f"{method.title}({name}) is not fully checked: {reason}"
 
 
 def _places(kind: Kind) -> Iterator[tuple[str, Any]]:

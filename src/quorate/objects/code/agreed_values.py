@@ -22,6 +22,7 @@ from typing import Any, Final, NoReturn
 from quorate.objects import surroundings
 from quorate.objects.code import interception
 from quorate.objects.code.interception import AttributePatch, Function, FunctionPatch, bound_builtins
+from quorate.objects.values import judged
 
 _EXEMPT: Final = (
     *("importlib.", "_frozen_importlib.", "logging.", "tempfile.", "weakref.", "bdb."),
@@ -136,6 +137,8 @@ def _refuse(*_: object, **__: object) -> NoReturn:
 def _urandom(_: Function, size: int, /) -> bytes:
     """A library's `uuid4` is agreed, as tracers make their ids with it. Refusing it would fail the call only at
     replicas that have the tracer turned on. Other entropy may be for a key, which must never be predictable."""
+    if (stand_in := judged.running.entropy) is not None:
+        return stand_in.randbytes(size)
     if next(_calling_frames()).f_code is not uuid.uuid4.__code__ or not _host().is_library(_calling_package()):
         _refuse()
     return _generator().randbytes(size)

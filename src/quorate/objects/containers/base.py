@@ -7,6 +7,7 @@ garbage-collected later (`objects.rows`).
 from __future__ import annotations
 
 from collections.abc import Callable
+from copy import copy
 from dataclasses import dataclass
 from functools import cached_property, partial
 from operator import is_
@@ -23,6 +24,7 @@ from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.constraints import Check
 from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, classes_of, type_of
+from quorate.objects.values.judged import running
 from quorate.objects.values.scopes import OpenScope, Scope
 from quorate.objects.values.typed import NO_CODEC, UNHANDLED, TypedCodec
 
@@ -266,6 +268,8 @@ class Container:
         if type(value) in codec.ATOMS and value == value and not is_migrated:  # `in` finds a NaN only by identity
             return value
         self._live[place] = value
+        if contents.check is not None and (judged := running.judged) is not None:
+            judged.unread_values.append(partial(contents.try_to_read, copy(entry)))
         snapshot = None
         if is_current:
             if typed.is_immutable:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import is_dataclass
 from functools import cache
-from typing import Annotated, Any, Final, Literal, get_args, get_origin
+from typing import Annotated, Any, Final, Literal, TypeVar, get_args, get_origin
 
 from quorate.objects.values.records import (
     field_annotations,
@@ -64,6 +64,7 @@ def hints_within(hint: Any, *, is_deep: bool = False) -> Iterator[Any]:
         inner = [] if cls is Literal else [*get_args(one)[: 1 if cls is Annotated else None]]
         if not isinstance(cls, type):
             inner += (getattr(cls, name) for name in ("__supertype__", "__value__") if hasattr(cls, name))
+            inner += filter(None, (cls.__bound__, *cls.__constraints__)) if isinstance(cls, TypeVar) else ()
         elif is_deep or is_typed_dict(cls):
             inner += field_hints(cls).values()
         waiting += (found.setdefault(id(part), part) for part in inner if id(part) not in found)

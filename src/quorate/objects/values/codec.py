@@ -205,6 +205,11 @@ def may_differ_in_one_shape(written: bytes) -> bool:
     return encode(MEMBER) in written or encode(ITEMS) in written
 
 
+def may_refer(written: bytes) -> bool:
+    """Whether a part of an encoded value may refer to a mutable value that was written earlier."""
+    return encode(TAGS[AGAIN]) in written
+
+
 def mutables_in(value: Any) -> list[Any]:
     """Return a value's mutable parts, or none if it is not storable."""
     try:

@@ -3,19 +3,20 @@
 Pydantic judges an annotation's constraints, and a record is judged by its own class, wherever it is. Both get a copy,
 since they may change it. They run like a method, and see the agreed time.
 
-A stored value may be older than a constraint. So a change is refused only for a violation that was not there before.
+A stored value may be older than a constraint. So a change is refused only if it adds a violation or makes one worse.
+Of a record that was made, received or loaded, only what has changed since is checked (`objects.values.judged`).
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from functools import cache, cached_property, partial
 from importlib import import_module
-from typing import Any, Final
+from typing import Any, Final, NamedTuple, get_origin
 
 from quorate.contract.nesting import with_equal_nesting
+from quorate.objects.surroundings import current_surroundings
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import (
     declares_check,
@@ -25,12 +26,25 @@ from quorate.objects.values.annotations import (
     is_pydantic_class,
     is_pydantic_type,
 )
+from quorate.objects.values.changed_fields import OF_ANOTHER_FORM, ChangedFields
 from quorate.objects.values.hints import ANY, VARIABLE, Record, Scalar, Type, record_of
 from quorate.objects.values.instances import EXTRA, FIELDS_SET, Layout, generic_origin_of, layout_of
+from quorate.objects.values.judged import (
+    CONTENTS,
+    Comparison,
+    Found,
+    Judged,
+    State,
+    repeating,
+    running,
+    state_of,
+    values_of,
+)
 from quorate.objects.values.records import has_init_variables, input_names, is_model, is_root_model, post_init_of
 from quorate.objects.values.scopes import Scope
 from quorate.objects.values.validation import fails_on_its_own
-from quorate.objects.values.validators import IN_STORED_RECORD, Validator, checks_more_than_types
+from quorate.objects.values.validators import Limit, Validator, checks_more_than_types
+from quorate.objects.values.violations import errors_in, is_no_worse
 
 _Test = Callable[[Any], bool]
 _REFUSALS: Final = (ValueError, TypeError, AttributeError)
@@ -45,31 +59,31 @@ class Constraint:
         self.validator: Final = Validator(hint, title, revalidates=True)
         self._may_be_none: Final = default is None
 
-    def enforce(self, value: Any, context: object = None) -> None:
+    def enforce(self, value: Any, dropped: frozenset[Limit] = frozenset()) -> None:
         """Raise unless pydantic accepts the value as it is, or makes it again from its serialized form."""
         if value is None and self._may_be_none:
             return
         validator = self.validator
-        validate = validator.core.validate_python
+        validate = validator.without(dropped).validate_python
         try:
-            if not _are_equal(validate(value, context=context, by_name=True), value):
+            if not _are_equal(validate(value, by_name=True), value):
                 raise _converted(validator.title, value)
         except _REFUSALS:
             with suppress(*_REFUSALS):
-                if _are_equal(validate(validator.dump(value), context=context, by_name=True), value):
+                if _are_equal(validate(validator.dump(value), by_name=True), value):
                     return
             raise
 
-    def violations(self, value: Any) -> Counter[bytes]:
-        """Identify each violation by its kind and its value, which stay the same when an item moves."""
+    def enforce_change(self, new: Callable[[], Any], old: Callable[[], Any] | None) -> None:
+        """Raise if the copy that *new* returns has a violation, unless it is no worse than the one from *old*."""
         try:
-            self.enforce(value)
-        except _REFUSALS as error:
-            errors = error.errors() if isinstance(error, import_module("pydantic_core").ValidationError) else ()
-            with suppress(TypeError):
-                return Counter([codec.write((one["type"], one["input"])) for one in errors] or [codec.write(value)])
-            return Counter([codec.write(value)])
-        return Counter()
+            self.enforce(new())
+        except _REFUSALS:
+            if old is None or not is_no_worse(*(partial(self._enforce_on, one) for one in (new, old))):
+                raise
+
+    def _enforce_on(self, make: Callable[[], Any], dropped: frozenset[Limit]) -> None:
+        self.enforce(make(), dropped)
 
     def quick_test(self) -> _Test:
         """Return a test that runs no code of the user's. It may fail for a value that `enforce` accepts."""
@@ -90,6 +104,10 @@ def _never(_: Any) -> bool:
     return False
 
 
+def _is_atom(value: Any) -> bool:
+    return type(value) in codec.ATOMS
+
+
 def _are_equal(made: Any, value: Any) -> bool:
     with suppress(TypeError, ArithmeticError):  # a NaN or a record with `eq=False` is equal in its encoding
         return bool(made is value or made == value or codec.write(made) == codec.write(value))
@@ -98,6 +116,18 @@ def _are_equal(made: Any, value: Any) -> bool:
 
 def _converted(title: str, value: Any) -> TypeError:
     return TypeError(f"pydantic would convert this `{type(value).__name__}` for {title}: give it the converted value")
+
+
+class _Change(NamedTuple):
+    """How a record differs from what has been judged."""
+
+    fields: frozenset[str]
+    is_known_whole: bool
+    """Whether this combination of values has been judged."""
+    replaced: Callable[[], Any] | None
+    """Makes the record that it has replaced in its field or entry."""
+    nearest: Callable[[], Any] | None
+    """Makes the most similar judged record, which shows whether the code of the class can be repeated."""
 
 
 class _RecordCheck:
@@ -109,7 +139,13 @@ class _RecordCheck:
         is_pydantics = is_pydantic_class(cls) or is_configured(cls)
         self._validator: Final = Validator(cls, cls.__name__, revalidates=True) if is_pydantics else None
         self._aliases: Final = input_names(cls) if is_pydantic_class(cls) else {}
-        hints = {} if is_pydantics and not why_unrepeatable(cls) else field_hints(cls)
+        hints = field_hints(cls) | _item_hints(layout)
+        if is_pydantics and not why_unrepeatable(cls):  # pydantic validates only what the constructor takes
+            hints = {
+                name: hints[name]
+                for name, one in getattr(cls, "__dataclass_fields__", {}).items()
+                if not one.init and name in hints
+            }
         self.fields: Final = {
             name: Constraint(hint, f"{cls.__name__}.{name}") for name, hint in hints.items() if declares_check(hint)
         }
@@ -123,39 +159,116 @@ class _RecordCheck:
         has_validators = is_configured(cls) or (is_pydantic_class(cls) and checks_more_than_types(cls))
         return bool(has_validators or self._of_attrs or self._post_init)
 
-    def run(self, made: Any, context: object) -> Any:
-        """Check an instance, and return it as its checks have left it. *context* is None for an argument."""
+    def run(self, made: Any) -> Any:
+        """Check an argument, and return it as its checks have left it."""
+        values = values_of(made) if self.fields else {}
         for name, constraint in self.fields.items():
-            if not self._is_default(name, value := getattr(made, name)):
-                constraint.enforce(value, context)
+            if not self._is_default(name, values[name]):
+                constraint.enforce(values[name])
         for field in self._of_attrs:
             field.validator(made, field, getattr(made, field.name))
-        if reason := why_unrepeatable(type(made)):
-            if context is None:  # a stored one was made by its constructor, at the replicas
-                raise TypeError(reason)
-        elif self._validator is not None:
-            return self._validate(self._validator, made, context)
-        elif self._post_init is not None:
+        if why_unrepeatable(type(made)):
+            return made
+        if self._validator is not None:
+            return self._validate(self._validator, made)
+        if self._post_init is not None:
             self._post_init(made)
         return made
+
+    def run_on_change(self, make: Callable[[], Any], change: _Change) -> None:
+        """Check what is new in the record of which *make* returns a copy."""
+        made = make()
+        values, are_set = values_of(made), getattr(made, FIELDS_SET, ())
+        defaults = {name for name in change.fields if self._is_default(name, values[name])}
+        for name in (name for name in self.fields if name in change.fields - defaults):
+            old = change.replaced and partial(_field_of, change.replaced, name)
+            self.fields[name].enforce_change(partial(_field_of, make, name), old)
+        if self._validator is not None and (names := change.fields - defaults.difference(are_set)):
+            try:
+                self._validate_fields(lambda: made, names)
+            except ValueError:
+                replaced = change.replaced
+                runs = (partial(self._validate_fields, one, names) for one in (make, replaced) if one is not None)
+                if replaced is None or not is_no_worse(*runs):
+                    raise
+        if not change.is_known_whole:
+            self._run_steps(make, change)
+
+    @cached_property
+    def _changed_fields(self) -> ChangedFields:
+        assert self._validator is not None
+        return ChangedFields(self._validator)
+
+    def _validate_fields(
+        self, make: Callable[[], Any], names: frozenset[str], dropped: frozenset[Limit] = frozenset()
+    ) -> None:
+        made, validator = make(), self._validator
+        assert validator is not None
+
+        def check(name: str, value: Any, validate: Callable[[Any], Any]) -> None:
+            try:
+                if name in names and not _are_equal(validate(value), value) and name in self._of_pydantic_types:
+                    raise _converted(f"{validator.title}.{name}", value)
+            except _REFUSALS:
+                with suppress(*_REFUSALS, KeyError):  # as in `Constraint.enforce`
+                    if _are_equal(validate(self._dumped(validator, made)[name]), value):
+                        return
+                raise
+
+        self._changed_fields.validate(values_of(made), check, dropped)
+
+    def _run_steps(self, make: Callable[[], Any], change: _Change) -> None:
+        """Run the code that judges a whole record. Where it parses, it fails on a judged record too."""
+        for field in self._of_attrs:
+            excused = () if field.name in change.fields else (Exception,)
+            _run_step(partial(_validate_attribute, field), make, change.nearest, excused)
+        if why_unrepeatable(self._layout.cls):
+            return
+        steps = () if self._validator is None else self._changed_fields.steps
+        for step in filter(None, (self._post_init, *steps)):
+            _run_step(step, make, change.nearest, OF_ANOTHER_FORM)
+        if self._validator is not None and self._changed_fields.judges_input:
+            found = self._refusals(self._validator, make(), change.fields)
+            former = (
+                self._refusals(self._validator, change.nearest(), change.fields) if found and change.nearest else {}
+            )
+            for error in (error for key, error in found.items() if key not in former):
+                raise error
+
+    def _refusals(self, validator: Validator, made: Any, changed: frozenset[str]) -> dict[object, Exception]:
+        """What the whole constructor says against a record, except of the fields that were checked by themselves."""
+        try:
+            self._validate(validator, made)
+        except MemoryError:
+            raise
+        except OF_ANOTHER_FORM:
+            return {}
+        except Exception as error:  # noqa: BLE001 - the caller raises it if it is new
+            checked = {*changed, *(self._aliases.get(name) for name in changed)}
+            errors = [(one["type"], one["loc"]) for one in errors_in(error)] or [(type(error), ())]
+            return {(kind, place): error for kind, place in errors if not place or place[0] not in checked}
+        return {}
+
+    def _dumped(self, validator: Validator, made: Any) -> Any:
+        return {"root": validator.dump(made)} if is_root_model(type(made)) else validator.dump(made)
 
     def _is_default(self, name: str, value: Any) -> bool:
         """Pydantic does not validate a default."""
         make = self._layout.fields.get(name)
         return make is not None and _are_equal(make(), value)
 
-    def _validate(self, validator: Validator, made: Any, context: object) -> Any:
+    def _validate(self, validator: Validator, made: Any) -> Any:
         values = self._given(made)
         try:
-            checked = self._construct(validator, values, context)
+            checked = self._construct(validator, values)
             for name in (name for name in self._of_pydantic_types if name in values):
                 if not _are_equal(getattr(checked, name), values[name]):
                     raise _converted(f"{validator.title}.{name}", values[name])
         except _REFUSALS:
             with suppress(*_REFUSALS):  # as in `Constraint.enforce`
-                dumped = {"root": validator.dump(made)} if is_root_model(type(made)) else validator.dump(made)
+                dumped = self._dumped(validator, made)
                 serialized = {name: dumped[name] if name in dumped else values[name] for name in values}
-                checked = self._construct(validator, serialized, context)
+                checked = self._construct(validator, serialized)
                 if all(_are_equal(getattr(checked, name), value) for name, value in values.items()):
                     return checked
             raise
@@ -181,9 +294,9 @@ class _RecordCheck:
             values = extras | {name: vars(made)[name] for name in names}
         return {name: one for name, one in values.items() if name in are_set or not self._is_default(name, one)}
 
-    def _construct(self, validator: Validator, values: dict[str, Any], context: object) -> Any:
+    def _construct(self, validator: Validator, values: dict[str, Any]) -> Any:
         cls, core = self._layout.cls, import_module("pydantic_core")
-        validate = partial(validator.core.validate_python, by_name=True, context=context)
+        validate = partial(validator.core.validate_python, by_name=True)
         if is_root_model(cls):
             return validate(values.get("root", core.PydanticUndefined))
         given = {self._aliases.get(name) or name: one for name, one in values.items()}  # its own code expects these
@@ -194,6 +307,40 @@ class _RecordCheck:
         return made
 
 
+def _item_hints(layout: Layout) -> dict[str, Any]:
+    """The annotation in `class Amounts(list[PositiveInt])`."""
+    bases = (base for cls in layout.cls.__mro__ for base in vars(cls).get("__orig_bases__", ()))
+    found = [base for base in bases if layout.base is not None and get_origin(base) is layout.base]
+    return {CONTENTS: found[0]} if found and not layout.fields else {}
+
+
+def _field_of(make: Callable[[], Any], name: str) -> Any:
+    return values_of(make())[name]
+
+
+def _validate_attribute(field: Any, made: Any) -> None:
+    field.validator(made, field, getattr(made, field.name))
+
+
+def _run_step(
+    step: Callable[[Any], object],
+    make: Callable[[], Any],
+    nearest: Callable[[], Any] | None,
+    excused: tuple[type[Exception], ...],
+) -> None:
+    """Raise what *step* raises, unless that is *excused* and a judged record causes it too."""
+    try:
+        step(make())
+    except excused as error:
+        if nearest is not None and not isinstance(error, MemoryError):
+            try:
+                step(nearest())
+            except excused as former:
+                if type(former) is type(error):
+                    return
+        raise
+
+
 _check_of: Final[Callable[[Layout], _RecordCheck]] = cache(_RecordCheck)
 
 
@@ -202,8 +349,8 @@ def why_unrepeatable(cls: type) -> str:
     if not has_init_variables(cls) or not (post_init_of(cls) or is_pydantic_class(cls)):
         return ""
     return (
-        f"replicas cannot repeat the checks of a {cls.__name__}, as its `InitVar` does not travel: make that a field, "
-        "or let the method make the record"
+        f"replicas cannot repeat the `__post_init__` or the validators of a {cls.__name__}, as its `InitVar` does not "
+        "travel, and check only its annotations: make that a field, or let the method make the record"
     )
 
 
@@ -212,31 +359,43 @@ class Checks:
 
     def __init__(self, scope: Scope, *, is_for_arguments: bool) -> None:
         self._scope: Final = scope
-        self._context: Final = None if is_for_arguments else IN_STORED_RECORD
+        self._is_for_arguments: Final = is_for_arguments
 
     def of(self, hint: Any, declared: Type, title: str, default: Any = ...) -> Check | None:
         """The check of one annotation, or None if no value of its type can violate anything."""
         constraint = Constraint(hint, title, default) if declares_check(hint) else None
         if not self._may_hold_checked(declared):
-            return None if constraint is None else Check(self, constraint, constraint.quick_test())
-        return Check(self, constraint, _never if constraint else self._quick_test(declared))
+            if constraint is None:
+                return None
+            return Check(self, constraint, test := constraint.quick_test(), is_quick=test is not _never)
+        if constraint is not None:
+            return Check(self, constraint, _never, is_quick=False)
+        test = self._quick_test(declared)
+        is_quick = test not in (_never, _is_atom) or not self._may_hold_checked(declared, under_any=False)
+        return Check(self, None, test, is_quick=is_quick)
 
     def _is_checked(self, layout: Layout) -> bool:
         if layout.module.startswith("pydantic.") and not layout.fields:
             return False
         check = _check_of(layout)
-        return bool(check.fields or check.runs_code or (self._context is None and is_pydantic_class(layout.cls)))
+        return bool(check.fields or check.runs_code or (self._is_for_arguments and is_pydantic_class(layout.cls)))
+
+    def has_checks(self, cls: type) -> bool:
+        """Whether this is a class of records with checks."""
+        return (layout := layout_of(cls)) is not None and self._is_checked(layout)
 
     @cached_property
-    def _has_checked(self) -> bool:
+    def has_checked(self) -> bool:
+        """Whether any class of records has checks."""
         return any(map(self._is_checked, self._scope))
 
-    def _may_hold_checked(self, declared: Type) -> bool:
+    def _may_hold_checked(self, declared: Type, *, under_any: bool = True) -> bool:
         seen: set[type] = set()
         for one in (found := [declared]):
             found += one.parts
-            if one in (ANY, VARIABLE) or (isinstance(one, Scalar) and _may_contain_anything(one.hint)):
-                return self._has_checked
+            is_any = one in (ANY, VARIABLE) or (isinstance(one, Scalar) and _may_contain_anything(one.hint))
+            if is_any and under_any:
+                return self.has_checked
             if isinstance(one, Record):
                 found += one.given.values()
             if isinstance(one, Record) and one.cls not in seen:
@@ -252,7 +411,7 @@ class Checks:
         """Test a record of exactly the declared class by its fields, if they have all its checks."""
         layout = layout_of(declared.cls) if isinstance(declared, Record) else None
         if layout is None or layout.has_hooks or is_pydantic_class(layout.cls) or _check_of(layout).runs_code:
-            return lambda value: type(value) in codec.ATOMS
+            return _is_atom
         if any(map(self._may_hold_checked, record_of(cls := layout.cls).fields.values())):
             return _never
         tests = [(name, one.quick_test()) for name, one in _check_of(layout).fields.items()]
@@ -271,15 +430,87 @@ class Checks:
         return value, [one for one in records if self._is_checked(one.layout)]
 
     def enforce_records(self, records: Iterable[codec.Decoded]) -> None:
-        """Raise what a record's checks raise."""
+        """Raise what the checks of arguments raise."""
         for record in records:
+            with _repeating_checks_of(record.layout):
+                codec.check_record(record, lambda layout, made, _: _check_of(layout).run(made))
+
+    def read(self, written: bytes) -> Any:
+        """Decode a value."""
+        return codec.read(written, self._scope)
+
+    def _states_in(self, written: bytes) -> list[tuple[type, State]]:
+        return [(one.layout.cls, state_of(values_of(one.made))) for one in self.copy(written)[1]]
+
+    def enforce_changes(self, written: bytes, old: bytes | None) -> None:
+        """Check what has not been judged in the records of a value, which replaces *old*."""
+        if not (records := self.copy(written)[1]):
+            return
+        if (present := current_surroundings()) is not None and hasattr(present.host, "leave"):
+            present.host.leave()  # the fast path does not note what a call makes and loads
+        judged = running.judged or Judged()
+        while judged.unread_arguments:
+            for cls, state in self._states_in(judged.unread_arguments.pop()):
+                judged.accepted.add(cls, state)
+        states = [(one.layout.cls, state_of(values_of(one.made))) for one in records]
+        comparison = Comparison(judged, states, [] if old is None else self._states_in(old))
+        for index in comparison.changed:
+            record, (cls, state) = records[index], states[index]
+            replaced = comparison.take_replaced(cls, state)
             try:
-                codec.check_record(record, lambda layout, made, _: _check_of(layout).run(made, self._context))
-            except AttributeError:
-                raise fails_on_its_own(record.layout) from None
+                self._enforce_change(record, state, replaced, comparison.find(cls, state, with_loaded=False))
             except Exception as error:
-                error.add_note(f"replicas check a {record.layout.name} again: its checks must accept what it has made")
-                raise
+                if isinstance(error, MemoryError):
+                    raise
+                self._read_loaded(judged)  # it may have been moved or copied from another field or entry
+                self._enforce_change(record, state, replaced, comparison.find(cls, state, with_loaded=True))
+            comparison.count(cls, state)
+
+    def _read_loaded(self, judged: Judged) -> None:
+        while judged.unread_values:
+            with repeating():
+                written = _encoded(judged.unread_values.pop())
+            for cls, state in () if written is None else self._states_in(written):
+                judged.loaded.add(cls, state)
+
+    def _enforce_change(self, record: codec.Decoded, state: State, replaced: State | None, found: Found) -> None:
+        if found.is_known_whole and not found.new_fields:
+            return
+        old, nearest = (
+            None if one is None else partial(self._with_state, record, one)
+            for one in (replaced, replaced or found.nearest)
+        )
+        with _repeating_checks_of(record.layout):
+            change = _Change(found.new_fields, found.is_known_whole, old, nearest)
+            _check_of(record.layout).run_on_change(partial(self._with_state, record, state), change)
+
+    def _with_state(self, record: codec.Decoded, state: State) -> Any:
+        """Return a copy of a record that has these fields."""
+        layout, values = record.layout, {name: self.read(one) for name, one in state.items()}
+        parts = layout.take_apart(record.made)
+        if layout.base is None:
+            others = {
+                name: self.read(codec.write(one))
+                for name, one in (parts.attributes or {}).items()
+                if name not in values
+            }
+            parts = parts._replace(attributes=others | values)
+        elif values:
+            parts = parts._replace(base=(values[CONTENTS] if CONTENTS in values else tuple(values.values()),))
+        made = layout.try_to_put_together(parts)
+        return record.made if made is None else made
+
+
+@contextmanager
+def _repeating_checks_of(layout: Layout) -> Iterator[None]:
+    try:
+        with repeating():
+            yield
+    except AttributeError:
+        raise fails_on_its_own(layout) from None
+    except Exception as error:
+        error.add_note(f"replicas check a {layout.name} again: its checks must accept what it has made")
+        raise
 
 
 def _may_contain_anything(cls: type) -> bool:
@@ -292,33 +523,35 @@ def _may_contain_anything(cls: type) -> bool:
 class Check:
     """The check of one parameter or field, or of the keys or entries of a container."""
 
-    def __init__(self, checks: Checks, constraint: Constraint | None, passes: _Test) -> None:
+    def __init__(self, checks: Checks, constraint: Constraint | None, passes: _Test, *, is_quick: bool) -> None:
         self._checks: Final = checks
         self.constraint: Final = constraint
         self.passes: Final = passes
         """A quick test that runs no code of the user's. If it fails, `enforce` decides."""
+        self.is_quick: Final = is_quick
+        """Whether the usual values need neither the old value nor what the call has made."""
 
     @with_equal_nesting
     def enforce(self, value: Any, before: Callable[[], Any] | None = None) -> None:
         """Raise an error for a violation, unless the value that *before* returns has it too."""
-        written = codec.write(value)
-        copy, records = self._checks.copy(written)
-        try:
+        written, read = codec.write(value), self._checks.read
+        with repeating():
+            old = _encoded(before)
+            if old == written:
+                return
             if self.constraint is not None:
-                self.constraint.enforce(copy)
-            self._checks.enforce_records(records)
-        except Exception as error:
-            if isinstance(error, MemoryError) or (old := _encoded(before)) is None:
-                raise
-            if old != written:
-                self._enforce_changes(written, old)
+                self.constraint.enforce_change(partial(read, written), None if old is None else partial(read, old))
+        self._checks.enforce_changes(written, old)
 
-    def _enforce_changes(self, written: bytes, old: bytes) -> None:
-        copy = self._checks.copy
-        if (own := self.constraint) and own.violations(copy(written)[0]) - own.violations(copy(old)[0]):
-            own.enforce(copy(written)[0])
-        known = {codec.write(one.made) for one in copy(old)[1]}
-        self._checks.enforce_records([one for one in copy(written)[1] if codec.write(one.made) not in known])
+    @with_equal_nesting
+    def enforce_passed(self, value: Any, *, with_records: bool) -> None:
+        """Raise an error for a violation in what one method passes to another, which need not be storable."""
+        written = _encoded(lambda: value)
+        if self.constraint is not None:
+            with repeating():
+                self.constraint.enforce(value if written is None else self._checks.read(written))
+        if with_records and written is not None:
+            self._checks.enforce_changes(written, None)
 
 
 def _encoded(before: Callable[[], Any] | None) -> bytes | None:

@@ -24,7 +24,7 @@ from quorate.objects.values.annotations import (
     is_pydantic_type,
 )
 from quorate.objects.values.display import alternatives, item_types, tag_of
-from quorate.objects.values.from_json import PLACE, Reader, has_tag, members_of, required_fields
+from quorate.objects.values.from_json import PLACE, Reader, constructor_parameters, has_tag, members_of, required_fields
 from quorate.objects.values.hints import (
     ANY,
     Choice,
@@ -216,10 +216,20 @@ class _Respeller(Reader):
             return self.validate(None, record, value, path)
         if type(value) is list:
             return self._items(record, value, path)
+        if later := [name for name in record.fields if name in value and name not in constructor_parameters(record)]:
+            return self._with_later_fields(record, value, later, path)
         names: dict[str, str | None] = {name: name for name in record.fields}
         members = _members_in(self._validator).get(record.cls) or _Members(names, names, {}, True)
         given = {name: item for name, item in members_of(value, path) if (name, item) != tag_of(record)}
         return self._members(record, members, given, path)
+
+    def _with_later_fields(self, record: Record, value: dict[str, Any], later: list[str], path: str) -> Any:
+        """Make a dataclass, and then set its fields with `init=False`, which pydantic would refuse."""
+        others = {name: item for name, item in value.items() if name not in later}
+        made = self.validate(_of_record(record), record, others, path)
+        for name in later:
+            object.__setattr__(made, name, self._field(record, name, value[name], f"{path}.{name}"))
+        return made
 
     def _members(self, record: Record, members: _Members, given: dict[str, Any], path: str) -> dict[str, Any]:
         # An alias may be another field's name, so the other members decide which spelling an object uses.

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import warnings
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import date, datetime
-from functools import cache, cached_property, partial
+from functools import cached_property, partial
 from importlib import import_module
-from types import GenericAlias, MappingProxyType
-from typing import Any, Final, get_args, get_origin
+from types import GenericAlias, UnionType
+from typing import Annotated, Any, Final, Union, get_args, get_origin
 
 from quorate.objects.surroundings import current_surroundings
 from quorate.objects.values.annotations import declares_check, hints_within, is_pydantic_class, notes_of
@@ -17,9 +18,17 @@ from quorate.objects.values.records import has_init_variables
 
 Schema = dict[str, Any]
 
-IN_STORED_RECORD: Final[Mapping[str, Any]] = MappingProxyType({})
-"""The context of a validation in which `FutureDate` and its like have been judged before: an invoice that has fallen
-due can still be changed. The user's validators see it too, so it is empty."""
+Limit = tuple[str, int | None]
+"""The key of a constraint in a schema or an error, with its value if that is a length."""
+
+_LIMITS: Final = frozenset({"gt", "ge", "lt", "le", "min_length", "max_length", "multiple_of", "pattern"})
+_READ_AS: Final = {
+    ("collections", "defaultdict"): dict,
+    ("quorate.objects.containers.map", "Map"): dict,
+    ("quorate.objects.containers.sorted_map", "SortedMap"): dict,
+    ("quorate.objects.containers.log", "Log"): list,
+}
+"""Generic classes whose items pydantic checks only as those of another class."""
 _UNENFORCEABLE: Final = {
     **dict.fromkeys(("PathType", "ImportString"), "it depends on the files of each machine: check that in the client"),
     "Timezone": "pydantic ignores `Timezone`: use `AwareDatetime` or `NaiveDatetime`",
@@ -42,6 +51,7 @@ class Validator:
         self.hint: Final = hint
         self.title: Final = title
         self._revalidates = revalidates
+        self._relaxed: Final[dict[frozenset[Limit], Any]] = {}
 
     @cached_property
     def problem(self) -> str:
@@ -67,8 +77,21 @@ class Validator:
         return _schema_of(self.hint)
 
     @cached_property
+    def adjusted(self) -> Schema:
+        """The schema that replicas use."""
+        return dict(rewritten(self.schema, self._adjusted))
+
+    @cached_property
     def _built(self) -> Any:
-        return _build(_rewritten(self.schema, self._adjusted), {"title": self.title})
+        return build(self.adjusted, {"title": self.title})
+
+    def without(self, dropped: frozenset[Limit]) -> Any:
+        """Return `core` without some of its limits."""
+        if dropped not in self._relaxed:
+            self._relaxed[dropped] = (
+                build(without(dropped, self.adjusted), {"title": self.title}) if dropped else self.core
+            )
+        return self._relaxed[dropped]
 
     def _adjusted(self, node: Schema) -> Schema:
         if node["type"] == "generator":  # it would check the items only as the method takes them
@@ -76,7 +99,7 @@ class Validator:
         if node["type"] == "typed-dict-field" and self._revalidates:  # a value has the names
             return {key: one for key, one in node.items() if key != "validation_alias"}
         if node["type"] not in ("model", "dataclass"):
-            return _with_agreed_time(node)
+            return with_agreed_time(node)
         cls, is_told_more = node["cls"], is_pydantic_class(self.hint) or "generic_origin" in node
         is_plain = not (cls is self.hint or is_pydantic_class(cls) or has_init_variables(cls))
         if self._revalidates and is_plain and is_told_more:
@@ -106,6 +129,36 @@ class Validator:
 
 
 def _schema_of(hint: Any) -> Schema:
+    if not any(_read_as(one) for one in hints_within(hint)):
+        return _generated(hint)
+    with suppress(TypeError, RuntimeError):  # pydantic knows a `defaultdict` only if it can guess the factory
+        if all(get_origin(one) is defaultdict for one in hints_within(hint) if _read_as(one)):
+            return _generated(hint)
+    return _generated(_with_known_classes(hint))
+
+
+def _read_as(hint: Any) -> type | None:
+    cls = get_origin(hint)
+    return _READ_AS.get((cls.__module__, cls.__name__)) if isinstance(cls, type) else None
+
+
+def _with_known_classes(hint: Any) -> Any:
+    cls, parts = get_origin(hint), get_args(hint)
+    if not parts or not any(_read_as(one) for one in hints_within(hint)):
+        return hint
+    if cls is Annotated:
+        return Annotated[(_with_known_classes(parts[0]), *parts[1:])]
+    parts = tuple(map(_with_known_classes, parts))
+    if (known := _read_as(hint)) is None:
+        return (Union if cls is UnionType else cls)[parts]
+
+    def make(items: Any) -> Any:
+        return defaultdict(None, items) if cls is defaultdict else cls(items)
+
+    return Annotated[GenericAlias(known, parts), import_module("pydantic").AfterValidator(make)]
+
+
+def _generated(hint: Any) -> Schema:
     pydantic = import_module("pydantic")
     # Replicas may run different Pythons, and before 3.12 pydantic would refuse the `TypedDict` of `typing`.
     with _replaced(import_module("pydantic._internal._generate_schema"), "_SUPPORTS_TYPEDDICT", True):
@@ -118,10 +171,39 @@ def _schema_of(hint: Any) -> Schema:
 
 
 def _is_opaque(hint: Any) -> bool:
-    return bool(_schema_of(hint)["type"] == "is-instance")
+    with suppress(
+        TypeError, NameError, RuntimeError
+    ):  # so it looks at the arguments, which may need the alias around them
+        return get_origin(hint) is not Annotated and _schema_of(hint)["type"] == "is-instance"
+    return False
 
 
-def _build(schema: Schema, config: Schema) -> Any:
+def limits_in(options: Mapping[str, Any]) -> frozenset[Limit]:
+    """The limits in a node of a schema, or in the context of an error."""
+    return frozenset((key, options[key] if key.endswith("length") else None) for key in _LIMITS.intersection(options))
+
+
+def without(dropped: frozenset[Limit], schema: Schema) -> Schema:
+    """Return a schema without some limits."""
+
+    def relax(node: Schema) -> Schema:
+        keys = {key for key, _ in limits_in(node) & dropped}
+        return {key: one for key, one in node.items() if key not in keys}
+
+    return dict(rewritten(schema, relax))
+
+
+def fields_in(node: Schema) -> dict[str, Schema]:
+    """The fields in the schema of a model, a dataclass or a `TypedDict`. A root model has none."""
+    inner = node
+    while "schema" in inner:
+        inner = inner["schema"]
+    fields = {} if node.get("root_model") else inner.get("fields", {})
+    return fields if type(fields) is dict else {one["name"]: one for one in fields}
+
+
+def build(schema: Schema, config: Schema) -> Any:
+    """Return pydantic's `SchemaValidator` for exactly this schema."""
     with ExitStack() as stack:  # for a complete class, pydantic would use that class's validator, and not the schema
         for cls in {node["cls"] for node in nodes_of(schema) if is_pydantic_class(node.get("cls"))}:
             stack.enter_context(_replaced(cls, "__pydantic_complete__", False))
@@ -138,13 +220,14 @@ def _replaced(holder: Any, name: str, value: Any) -> Iterator[None]:
         setattr(holder, name, before)
 
 
-def _rewritten(part: Any, adjust: Callable[[Schema], Schema]) -> Any:
+def rewritten(part: Any, adjust: Callable[[Schema], Schema]) -> Any:
+    """Copy a schema, and *adjust* each node after its parts."""
     if type(part) in (list, tuple):
-        return type(part)(_rewritten(one, adjust) for one in part)
+        return type(part)(rewritten(one, adjust) for one in part)
     if type(part) is not dict:
         return part
     is_node = type(part.get("type")) is str
-    copy = {key: one if is_node and key in _NO_SCHEMAS else _rewritten(one, adjust) for key, one in part.items()}
+    copy = {key: one if is_node and key in _NO_SCHEMAS else rewritten(one, adjust) for key, one in part.items()}
     return adjust(copy) if is_node else copy
 
 
@@ -156,22 +239,20 @@ def nodes_of(schema: Schema) -> list[Schema]:
         found.append(node)
         return node
 
-    _rewritten(schema, note)
+    rewritten(schema, note)
     return found
 
 
-def _with_agreed_time(node: Schema) -> Schema:
+def with_agreed_time(node: Schema) -> Schema:
     """`FutureDate` and its like read the machine's clock in compiled code."""
     if "now_op" not in node:
         return node
     inner = {key: one for key, one in node.items() if key not in ("now_op", "ref")}
-    after = import_module("pydantic_core").core_schema.with_info_after_validator_function
+    after = import_module("pydantic_core").core_schema.no_info_after_validator_function
     return after(partial(_compare_with_now, node["type"], node["now_op"]), inner, ref=node.get("ref"))  # type: ignore[no-any-return]
 
 
-def _compare_with_now(kind: str, tense: str, value: date, info: Any) -> date:
-    if info.context is IN_STORED_RECORD:
-        return value
+def _compare_with_now(kind: str, tense: str, value: date) -> date:
     running = current_surroundings()
     now = datetime.now().astimezone() if running is None else running.now()
     present = now.date() if not isinstance(value, datetime) else now if value.tzinfo else now.replace(tzinfo=None)
@@ -180,7 +261,8 @@ def _compare_with_now(kind: str, tense: str, value: date, info: Any) -> date:
     return value
 
 
-def _own_nodes(cls: Any) -> list[Schema]:
+def own_nodes(cls: Any) -> list[Schema]:
+    """The nodes of a pydantic class's own schema."""
     with suppress(TypeError, NameError, RuntimeError):  # it is abstract, or its annotations cannot be resolved
         return nodes_of(dict(cls.__pydantic_core_schema__))
     return []
@@ -188,14 +270,11 @@ def _own_nodes(cls: Any) -> list[Schema]:
 
 def checks_more_than_types(cls: type) -> bool:
     """Whether a pydantic class has a constraint or a validator."""
-    options = (pair for node in _own_nodes(cls) for pair in (*node.items(), *node.get("config", {}).items()))
+    options = (pair for node in own_nodes(cls) for pair in (*node.items(), *node.get("config", {}).items()))
     return any(key not in _OF_TYPES and value is not False for key, value in options)
 
 
-@cache
-def use_agreed_time(cls: Any) -> None:
-    """Let a pydantic class compare with the agreed time also when a method makes an instance."""
-    nodes = _own_nodes(cls)
-    if any("now_op" in node for node in nodes):
-        config: Schema = next((node["config"] for node in nodes if node.get("cls") is cls), {})
-        cls.__pydantic_validator__ = _build(_rewritten(dict(cls.__pydantic_core_schema__), _with_agreed_time), config)
+def replace_validator(cls: Any, adjust: Callable[[Schema], Schema]) -> None:
+    """Let a pydantic class make its instances with an adjusted schema."""
+    config: Schema = next((node["config"] for node in own_nodes(cls) if node.get("cls") is cls), {})
+    cls.__pydantic_validator__ = build(rewritten(dict(cls.__pydantic_core_schema__), adjust), config)
