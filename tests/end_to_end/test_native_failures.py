@@ -105,18 +105,20 @@ def test_an_exception_hands_over_at_each_start(tmp_path, monkeypatch, helpers):
     assert "runs without its native extension: the process crashed with it (OverflowError" in " ".join(told.split())
 
 
-def test_the_new_process_starts_as_the_first_one_did(tmp_path):
+@pytest.mark.parametrize("source", ["<(echo secret)", "passphrase"])
+def test_the_new_process_starts_as_the_first_one_did(tmp_path, source):
     """With a file that is named as a standard module, and a passphrase that can be read only once."""
+    (tmp_path / "passphrase").touch(0o600)
+    (tmp_path / "passphrase").write_text("secret")
     (tmp_path / "treacherous.py").write_text(SERVICE)
     addresses, settings = [(LOOPBACK, free_ports(1)[0])], new_settings()
     create_cluster(tmp_path / "cluster", addresses, "treacherous:Treacherous", settings, "secret")
     (tmp_path / "secrets.py").write_text("API_KEY = 'none'")
-    command = (
-        f"exec {Path(sys.executable).with_name('quorate')} replica cluster/replica-0 --passphrase-file <(echo secret)"
-    )
+    command = f"exec {Path(sys.executable).with_name('quorate')} replica cluster/replica-0 --passphrase-file {source}"
     with subprocess.Popen(["bash", "-c", command], cwd=tmp_path) as process:
         try:
             with connect_sync(tmp_path / "cluster", passphrase="secret", wait_seconds=30) as client:
+                (tmp_path / "passphrase").unlink()
                 assert client.invoke(b"panic", 30) == b"+PONG\r\n"
         finally:
             process.kill()

@@ -18,7 +18,7 @@ from quorate.cli.common.directory import FolderCommand
 from quorate.cli.common.metrics import idle_metrics, metrics_option, replica_metrics
 from quorate.cli.common.native_notice import log_if_native_is_missing
 from quorate.cli.common.options import log_level_option
-from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.passphrase import ask_passphrase_of_replica, passphrase_option
 from quorate.cli.common.startup import Startup, transient_errors_as_failures
 from quorate.errors import ConfigurationError, UnknownStateFormat
 from quorate.exit_codes import ExitCode
@@ -112,7 +112,7 @@ async def _serve(folder: ReplicaFolder, metrics: Address | None, fittings: _Watc
 
 
 def _run(folder: Path, metrics: Address | None, relay_output: bool) -> None:
-    loaded = load_replica(folder, ask_passphrase)
+    loaded = load_replica(folder, ask_passphrase_of_replica)
     use_common_hash_seed(loaded.configuration.service)
     capture_method_output(loaded, is_relayed=relay_output)
     log_if_native_is_missing()

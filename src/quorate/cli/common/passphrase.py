@@ -23,6 +23,9 @@ _Command = TypeVar("_Command", bound=Callable[..., Any])
 _READ_VARIABLE: Final = "QUORATE_PASSPHRASE_PIPE"
 """Environment variable naming a pipe whose passphrase was already read into the environment. A replica that re-executes
 itself would find the pipe empty."""
+_COPY_VARIABLE: Final = "QUORATE_PASSPHRASE_DESCRIPTOR"
+"""Environment variable with the descriptor of a copy of the passphrase in memory."""
+_BYTES_MAX: Final = 1 << 16
 
 
 def passphrase_option(command: _Command) -> _Command:
@@ -58,6 +61,21 @@ def ask_passphrase(path: Path) -> str:
     passphrase: str = click.prompt(f"Passphrase of {path}", hide_input=True, err=True)
     os.environ[PASSPHRASE_VARIABLE] = passphrase
     return passphrase
+
+
+def ask_passphrase_of_replica(path: Path) -> str:
+    """The same for a process that may replace itself. Its successor gets a copy, as the file may be gone by then, and
+    one bad call makes all replicas restart."""
+    from quorate.runtime.exec_state import pass_on
+
+    if (copy := os.environ.get(_COPY_VARIABLE)) is None:
+        passphrase = ask_passphrase(path)
+        os.environ[_COPY_VARIABLE] = str(pass_on(os.fsencode(passphrase)))
+        return passphrase
+    try:
+        return ask_passphrase(path)  # it may have been changed, along with the key
+    except ConfigurationError:
+        return os.fsdecode(os.pread(int(copy), _BYTES_MAX, 0))
 
 
 def choose_passphrase() -> str:
