@@ -24,7 +24,7 @@ from quorate.monitor.doctor import Evidence, Trial, examine
 from quorate.monitor.health import assess, describe_report, suggest_disaster_recovery
 from quorate.monitor.rolling import doubt
 from quorate.monitor.survey import survey
-from quorate.runtime.lifetime import mark_started
+from quorate.runtime.lifetime import hold_folder, mark_started
 from support.answers import SILENT, answers_of, disk, health_of, parsed
 from support.deadlines import scaled
 
@@ -77,7 +77,12 @@ def test_it_names_a_folder_to_start_only_if_that_has_run(cluster_folder):
     configuration, refused = cluster_folder.configuration, NoAnswer("", Code.CONNECTION_REFUSED)
     mark_started(cluster_folder.replica(0), configuration.incarnation)
     health = health_of(configuration, [refused, refused, SILENT, answers_of(4)[3]])
-    here, elsewhere = status._how_to_start(cluster_folder.path, configuration, health.replicas)
+    assert status._starting(cluster_folder.path, configuration, health.replicas) == []
+    down = [replica.id for replica in health.replicas if not replica.reachable]
+    with hold_folder(cluster_folder.replica(down[0])):
+        assert status._starting(cluster_folder.path, configuration, health.replicas) == down[:1]
+    assert len([*status._how_to_start(cluster_folder.path, configuration, health.replicas, down[:1])]) == 1
+    here, elsewhere = status._how_to_start(cluster_folder.path, configuration, health.replicas, [])
     assert here.endswith(f" replica {cluster_folder.replica(0)}`")
     assert elsewhere.endswith(" replica DIR/replica-1`")
 

@@ -22,7 +22,7 @@ def test_only_a_batch_without_results_is_to_be_skipped(tmp_path, monkeypatch, fi
     for replica in finished:
         make_place(place := storage_of(load_replica(cluster.replica(replica))))
         ResultsFile(place, 256, ()).replay.note(22, bytes(32), ())
-    monkeypatch.setattr(folders, "_holder", lambda path: 1234)
+    monkeypatch.setattr(folders, "holder_of", lambda path: 1234)
     monkeypatch.setattr(folders, "read_slow_call", lambda *_: SlowCall("`Bank.fill`", 22))
     (remedy,) = folders.stuck_calls(cluster.path, cluster.configuration, [0])
     assert ("quorate skip" in remedy, "kill -9 1234" in remedy) == (may_skip, True)
@@ -38,7 +38,7 @@ def test_a_replica_that_installs_a_large_state_is_not_to_be_killed(tmp_path, mon
     service = LoggedService(Large(), telemetry)
     watchdog = SlowCalls(service, telemetry, partial(write_slow_call, cluster.replica(0)))
     service.install(128, {})
-    monkeypatch.setattr(folders, "_holder", lambda path: os.getpid())
+    monkeypatch.setattr(folders, "holder_of", lambda path: os.getpid())
 
     (remedy,) = folders.stuck_calls(cluster.path, cluster.configuration, [0])
     assert remedy.endswith(WAIT_FOR_INSTALL)

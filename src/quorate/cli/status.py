@@ -7,6 +7,7 @@ import os
 import shlex
 import sys
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -34,6 +35,7 @@ from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.diagnosis import EXPIRY_DAYS, RENEW
 from quorate.monitor.divergence import Divergence, compare_answers, name_calls
 from quorate.monitor.health import Health, describe_report, may_vote, suggest_disaster_recovery
+from quorate.monitor.processes import holder_of
 from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
 from quorate.wording import counted, printable
@@ -96,8 +98,10 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
         f"replica {one} cannot replace its cluster.toml, as a change needs: mount its whole folder, writable"
         for one in standing.read_only
     ]
-    notes += _how_to_start(directory, configuration, report.replicas)
-    notes += suggest_disaster_recovery(report)
+    starting = _starting(directory, configuration, report.replicas)
+    notes += [f"{configuration.label_of(one)} is starting or restarting, and loads its state: wait" for one in starting]
+    notes += _how_to_start(directory, configuration, report.replicas, starting)
+    notes += () if starting else suggest_disaster_recovery(report)
     notes += own_certificate(directory, key_pair, configuration)
     laboratory = asyncio.run(_ask_laboratory(directory, configuration, timeout))
     if as_json:
@@ -116,9 +120,21 @@ def _stuck_calls(directory: Path, standing: ClusterStatus) -> list[str]:
     return stuck_calls(directory, standing.configuration, silent)
 
 
-def _how_to_start(directory: Path, configuration: ClusterConfiguration, replicas: list[Replica]) -> Iterator[str]:
-    """Yield advice on how to start each replica that refuses connections."""
-    down = [replica for replica in replicas if replica.reason_code is Code.CONNECTION_REFUSED]
+def _starting(directory: Path, configuration: ClusterConfiguration, replicas: list[Replica]) -> list[int]:
+    """The replicas that do not listen yet, although a process uses their folder in *directory*."""
+    starting = []
+    for replica in (one.id for one in replicas if one.reason_code is Code.CONNECTION_REFUSED):
+        with suppress(OSError):
+            if holder_of(directory / configuration.name_of(replica)) is not None:
+                starting.append(replica)
+    return starting
+
+
+def _how_to_start(
+    directory: Path, configuration: ClusterConfiguration, replicas: list[Replica], starting: list[int]
+) -> Iterator[str]:
+    """Yield advice on how to start each replica that refuses connections, unless it is *starting*."""
+    down = [one for one in replicas if one.reason_code is Code.CONNECTION_REFUSED and one.id not in starting]
     if len(down) == len(replicas):
         yield f"no replica listens: start the cluster with `{own_name()} up`, or each with `{own_name()} replica`"
         return

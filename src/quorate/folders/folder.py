@@ -46,6 +46,7 @@ from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX, ReplicaId
 
 CLUSTER_FILE: Final = "cluster.toml"
+LOCK_FILE: Final = "lock"
 REPLICA_FILE: Final = "replica.toml"
 KEY_FILE: Final = "private.key"
 MEMBER_FILE: Final = "member.toml"

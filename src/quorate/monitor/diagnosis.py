@@ -62,7 +62,7 @@ def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
         (problems if apart > 1000 * terms.clock_skew_ms else notes).append(text)
     problems += suspended_timers(replicas, terms.quorums)
     for text in confirmed([replica.suspended_calls for replica in replicas], terms.quorums):
-        notes.append(f"{text}, as its calls took too long: correct them, or run `quorate client resume DIR`")
+        notes.append(f"{text}, as its calls did not finish: correct them, or run `quorate client resume DIR`")
     notes += [text for _, text in agreed_time(replicas, terms.quorums)]
     notes += [*certificates(replicas), *_versions(replicas, terms.quorums), *full_clients(replicas, terms.quorums)]
     return Findings(problems, notes)

@@ -13,18 +13,17 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder, load_replica
-from quorate.host import system
 from quorate.host.manual import MANUAL
 from quorate.messages.skips import NOWHERE, label
 from quorate.monitor.disks import is_nearly_full
 from quorate.monitor.doctor import Finding, HangingDisk
-from quorate.monitor.processes import why_stuck
+from quorate.monitor.processes import holder_of, why_stuck
 from quorate.runtime.disk.attempts import read_notes
 from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings, owner_of, storage_of
 from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.divergence.slow_call import WAIT_FOR_INSTALL, SlowCall, read_slow_call
 from quorate.runtime.health.agreement import name_replicas
-from quorate.runtime.lifetime import LOCK_FILE, has_started
+from quorate.runtime.lifetime import has_started
 from quorate.storage.votes import FileJournal
 
 
@@ -35,7 +34,7 @@ def look_into(path: Path, configuration: ClusterConfiguration, passphrase_of: Pa
         if folder.configuration.domain() != configuration.domain():
             text = "is of another cluster than the client's, or of another start of it: make the files equal"
             return [Finding("now", f"{path / CLUSTER_FILE} {text}")]
-        if (pid := _holder(path)) is not None:
+        if (pid := holder_of(path)) is not None:
             return [_why_silent(path, pid)]
         if not has_started(path, configuration.incarnation):
             text = (
@@ -56,7 +55,7 @@ def stuck_calls(directory: Path, configuration: ClusterConfiguration, replicas: 
     for replica in replicas:
         path = directory / configuration.name_of(replica)
         with suppress(OSError, ConfigurationError):
-            if (pid := _holder(path)) is not None and (call := read_slow_call(path, configuration, pid)) is not None:
+            if (pid := holder_of(path)) is not None and (call := read_slow_call(path, configuration, pid)) is not None:
                 pids.setdefault(call, {})[replica] = pid
     return [_describe_stuck(call, own, directory, configuration) for call, own in pids.items()]
 
@@ -104,16 +103,6 @@ def _why_silent(path: Path, pid: int) -> Finding:
     if why == "suspended":
         return Finding("now", f"{runs}: it is suspended; `kill -CONT {pid}` lets it go on")
     return Finding("now", f"{runs}: it reads its state, or is stuck; look at its log")
-
-
-def _holder(path: Path) -> int | None:
-    """Return the pid in the folder's lock file if that process still has the file open, or else None."""
-    lock = path / LOCK_FILE
-    try:
-        pid = int(lock.read_text(encoding="ascii"))
-    except (FileNotFoundError, ValueError):
-        return None
-    return pid if system.may_have_open(pid, lock) else None
 
 
 def _next_start(folder: ReplicaFolder) -> str:

@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
+from pathlib import Path
 from typing import Final, Literal
 
+from quorate.folders.folder import LOCK_FILE
 from quorate.host import system
 
 _WATCH_SECONDS: Final = 1.0
@@ -38,3 +40,13 @@ def _threads(pid: int) -> dict[str, tuple[str, int]]:
         with suppress(KeyError):  # the thread has ended, or a sandbox omits fields
             threads[thread] = (fields["State"][:1], int(fields["voluntary_ctxt_switches"]))
     return threads
+
+
+def holder_of(path: Path) -> int | None:
+    """Return the pid in the folder's lock file if that process still has the file open, or else None."""
+    lock = path / LOCK_FILE
+    try:
+        pid = int(lock.read_text(encoding="ascii"))
+    except (FileNotFoundError, ValueError):
+        return None
+    return pid if system.may_have_open(pid, lock) else None

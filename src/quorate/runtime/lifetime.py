@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from quorate.errors import ConfigurationError
+from quorate.folders.folder import LOCK_FILE as LOCK_FILE
 from quorate.host.folder_sync import write_durably
 from quorate.host.own_command import own_command
 from quorate.runtime.queued_output import drain_output
 from quorate.services.registry import BUILT_IN
 
-LOCK_FILE: Final = "lock"
 MARKER_FILE: Final = "started"
 STOP_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
 _INCARNATION: Final = re.compile("[0-9a-f]{32}")
