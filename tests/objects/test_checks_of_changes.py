@@ -3,6 +3,7 @@
 import hashlib
 import uuid
 from collections import defaultdict
+from contextlib import suppress
 from copy import deepcopy
 from dataclasses import InitVar, dataclass, field
 from datetime import date, datetime
@@ -123,6 +124,12 @@ def board_for(cls, make):
         def move(self) -> None:
             self.archive.append(self.entries.pop("a"))
 
+        def later(self) -> None:
+            quorate.call_later(1, self._keep, make())
+
+        def _keep(self, record: cls) -> None:
+            self.archive.append(record)
+
         def restore(self) -> None:
             self.entries["a"] = deepcopy(self.archive[0])
 
@@ -138,6 +145,7 @@ def test_a_record_that_parses_its_input_is_stored_changed_and_moved(cls):
     board.add(5)
     board.move()
     board.restore()
+    board.later()
     assert board.like(1) == 2
     for call in (lambda: board.like(-3), lambda: board.add(-1)):
         with pytest.raises(pydantic.ValidationError, match="greater than or equal to 0"):
@@ -176,6 +184,18 @@ class CheckedAfter(pydantic.BaseModel):
         return self
 
 
+class CheckedAround(pydantic.BaseModel):
+    likes: int = 0
+    most: int
+
+    @pydantic.model_validator(mode="wrap")
+    @classmethod
+    def _not_below(cls, data, handler):
+        made = handler(data)
+        assert made.most >= made.likes
+        return made
+
+
 @dataclass
 class CheckedFirst:
     most: int | str
@@ -186,9 +206,17 @@ class CheckedFirst:
         self.most = int(self.most.strip())
 
 
-@pytest.mark.parametrize("cls", [Span, CheckedBefore, CheckedAfter, CheckedFirst], ids=lambda cls: cls.__name__)
+@pytest.mark.parametrize(
+    "cls", [Span, CheckedBefore, CheckedAfter, CheckedAround, CheckedFirst], ids=lambda cls: cls.__name__
+)
 def test_a_change_meets_the_checks_of_the_whole_record(cls):
-    board_class = board_for(cls, lambda: cls(most="5" if cls is CheckedFirst else 5))
+    def make():
+        most = "5" if cls is CheckedFirst else 5
+        with suppress(ValueError, AssertionError):  # a refused record vouches for nothing
+            cls(most=most, likes=6)
+        return cls(most=most)
+
+    board_class = board_for(cls, make)
     board = replica_of(board_class).open(board_class, "a")
     board.add(1)
     assert board.like(4) == 5

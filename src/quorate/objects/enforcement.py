@@ -75,14 +75,11 @@ class Enforcement:
 
     def _checks_within(self, method: Method) -> dict[str, Check]:
         """The checks of arguments that another method passes. A parameter without an annotation may get anything."""
-        found = {
-            name: self._stored.of(hint, method.types[name], f"{method.title}({name})", method.defaults.get(name, ...))
-            for name, hint in method.annotations.items()
-        }
+        found = self._parameters_of(method, self._stored)
         return {
             name: check
             for name, check in found.items()
-            if check and (check.constraint or any(map(self._stored.has_checks, classes_of([method.types[name]]))))
+            if check.constraint or any(map(self._stored.has_checks, classes_of([method.types[name]])))
         }
 
     @property
@@ -130,17 +127,22 @@ class Enforcement:
 
     def parameters_of(self, method: Method) -> dict[str, Check]:
         """The checks of those parameters that have any."""
-        if method.function not in self._parameters:
-            self._parameters[method.function] = {
-                name: check
+        return self._parameters_of(method, self._arriving)
+
+    def _parameters_of(self, method: Method, checks: Checks) -> dict[str, Check]:
+        if (key := (method.function, checks)) not in self._parameters:
+            found = {
+                name: checks.of(hint, method.types[name], f"{method.title}({name})", method.defaults.get(name, ...))
                 for name, hint in method.annotations.items()
-                if (
-                    check := self._arriving.of(
-                        hint, method.types[name], f"{method.title}({name})", method.defaults.get(name, ...)
-                    )
-                )
             }
-        return self._parameters[method.function]
+            self._parameters[key] = {name: check for name, check in found.items() if check is not None}
+        return self._parameters[key]
+
+    def check_timer(self, method: Method, bound: dict[str, Any]) -> None:
+        """Raise an error if the arguments of a timer violate a check. Their records count as stored ones."""
+        for name, check in self._parameters_of(method, self._stored).items():
+            if name in bound and not check.passes(bound[name]):
+                check.enforce(bound[name])
 
     def quick_test_of(self, method: Method) -> Callable[[dict[str, Any]], bool] | None:
         """Return a test of arguments that runs no code of the user's, or None if they have no checks."""

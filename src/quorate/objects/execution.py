@@ -548,7 +548,7 @@ class Execution:
         bound = found.bind(arguments, named)
         written = found.write_arguments(bound, stored.scope)
         if stored.enforcement is not None:
-            stored.enforcement.check_arguments(found, bound, written)
+            stored.enforcement.check_timer(found, bound)
         self._timer_arguments.append(bound)
         due = min(max(due, self._context.time + 1), _DUE_MAX)  # not in the past, where it would overtake all others
         life = rows.get(used.loaded.key + timers.LIFE) or next_number(rows, _LIVES)

@@ -82,6 +82,15 @@ class Known:
         self.counts[key_of(cls, state)] += 1
         self.latest[cls].append(state)
 
+    def remove_whole(self, cls: type, state: State) -> bool:
+        """Undo `add_whole`, and return whether the combination was counted."""
+        if not self.counts[key := key_of(cls, state)]:
+            return False
+        self.counts[key] -= 1
+        with suppress(ValueError):
+            self.latest[cls].remove(state)
+        return True
+
 
 class Judged:
     """What one call has made, received and loaded."""
@@ -144,8 +153,9 @@ def _runs_code(node: Schema) -> bool:
 
 
 def _watched(node: Schema) -> Schema:
-    if node["type"] == "function-after" and _wraps_own_class(node):
-        return node | {"function": node["function"] | {"function": _watched_hook(node["function"]["function"])}}
+    if node["type"] in ("function-after", "function-wrap") and _wraps_own_class(node):
+        watch = _watched_hook if node["type"] == "function-after" else _watched_wrapper
+        return node | {"function": node["function"] | {"function": watch(node["function"]["function"])}}
     if node["type"] not in ("model", "dataclass"):
         return with_agreed_time(node)
     cls = node["cls"]
@@ -198,17 +208,48 @@ def _watched_hook(hook: Callable[..., Any], name: str = "") -> Callable[..., Any
         judged, cls = running.judged, type(record)
         if judged is None or layout_of(cls) is None or (name and getattr(cls, name, None) is not run):  # by `super`
             return hook(record, *arguments, **named)
-        known, before = judged.accepted, state_of(values_of(record))
-        was_accepted = known.counts.pop(key_of(cls, before), 0) or (name and not is_model(cls))
+        finish = _begin_step(judged.accepted, record, is_first=bool(name) and not is_model(cls))
         result = hook(record, *arguments, **named)
-        after = state_of(values_of(record))
-        if is_pydantic_class(cls):  # pydantic does not validate what a hook assigns
-            known.add_fields(cls, dict(after.items() - before.items()))
-        if was_accepted:
-            known.add_whole(cls, after)
+        finish()
         return result
 
     return run
+
+
+def _watched_wrapper(validator: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a model validator with `mode="wrap"`, whose step begins when its handler returns."""
+
+    @wraps(validator)
+    def run(given: Any, handler: Callable[..., Any], *info: Any) -> Any:
+        steps = []
+
+        def handle(*arguments: Any, **named: Any) -> Any:
+            record = handler(*arguments, **named)
+            if (judged := running.judged) is not None and layout_of(type(record)) is not None:
+                steps.append(_begin_step(judged.accepted, record))
+            return record
+
+        result = validator(given, handle, *info)
+        for finish in steps[-1:]:
+            finish()
+        return result
+
+    return run
+
+
+def _begin_step(known: Known, record: Any, *, is_first: bool = False) -> Callable[[], None]:
+    """Withdraw a record, and return the function that accepts it as the step has left it."""
+    cls, before = type(record), state_of(values_of(record))
+    was_accepted = known.remove_whole(cls, before) or is_first
+
+    def finish() -> None:
+        after = state_of(values_of(record))
+        if is_pydantic_class(cls):  # pydantic does not validate what a step assigns
+            known.add_fields(cls, dict(after.items() - before.items()))
+        if was_accepted:
+            known.add_whole(cls, after)
+
+    return finish
 
 
 class Found(NamedTuple):
@@ -256,7 +297,7 @@ class Comparison:
         accepted, stored = self._judged.accepted, [self._old, *[self._judged.loaded] * with_loaded]
 
         def is_known(key: object) -> bool:
-            return key in accepted.counts or any(self._used.counts[key] < one.counts[key] for one in stored)
+            return accepted.counts[key] > 0 or any(self._used.counts[key] < one.counts[key] for one in stored)
 
         new_fields = frozenset(name for name, one in state.items() if not is_known((cls, name, one)))
         others = (other for one in (accepted, *stored) for other in one.latest[cls])
