@@ -41,12 +41,20 @@ def unchanged_fields(header: bytes, old: bytes, new: bytes) -> set[str]:
 
 
 class CallChecks:
-    """A context manager for the time in which a call with these *arguments* runs and is stored."""
+    """A context manager for the time in which a call with these *arguments* runs and is stored. Pass their encoding if
+    there is one: making it runs the hooks of their classes, which the fast path does not."""
 
-    def __init__(self, enforcement: Enforcement | None, arguments: dict[str, Any]) -> None:
+    def __init__(self, enforcement: Enforcement | None, arguments: dict[str, Any] | msgspec.Raw) -> None:
         self._judged = Judged() if enforcement is not None and enforcement.checks_records else None
-        if self._judged is not None and not codec.ATOMS.issuperset(map(type, arguments.values())):
-            self._judged.unread_arguments.append(codec.write(arguments))
+        if self._judged is None:
+            return
+        try:
+            written = codec.write(arguments) if isinstance(arguments, dict) else bytes(arguments)
+        except MemoryError:
+            raise
+        except Exception:  # noqa: BLE001 - such arguments cannot be stored, but the fast path lets the method use them
+            return
+        self._judged.unread_arguments.append(written)
 
     def __enter__(self) -> None:
         running.judged = self._judged

@@ -236,7 +236,7 @@ class Execution:
                 return write(self._call_of_every_class(stored, call, bound, has_types))
         if stored.is_neutral and has_types:
             write = self._served.write_for_any_client
-        with CallChecks(stored.enforcement, bound):
+        with CallChecks(stored.enforcement, call.arguments if has_types and type(method) is not JsonMethod else bound):
             return as_one_call(self._run, stored, call.name, method, bound, write, call)
 
     def _refuse_unless_open(self, stored: StoredClass, method: Method, call: Call) -> None:
