@@ -15,6 +15,7 @@ import pytest
 
 import quorate
 from objects.test_declared_checks import DAY, HEAD, TOMORROW, YESTERDAY, replica_of
+from quorate.objects.values.judged import watch_constructor
 from support.objects.replica import call_json
 
 Field, PositiveInt, Count = pydantic.Field, pydantic.PositiveInt, pydantic.NonNegativeInt
@@ -477,3 +478,52 @@ def test_a_record_under_any_is_judged_alike_on_the_fast_path():
         drawer.keep(likes)
     with pytest.raises(pydantic.ValidationError, match="likes"):
         drawer.keep(-1)
+
+
+def test_checked_calls_keep_the_order_of_overrides():
+    class Base:
+        def take(self, amount: PositiveInt) -> int:
+            return amount
+
+        def take_again(self, amount: int) -> int:
+            return self.take(amount)
+
+    class Limited(Base):
+        def take(self, amount: PositiveInt) -> int:
+            return min(amount, 100)
+
+    savings = quorate.replicated(type("Savings", (Base,), {"__module__": __name__}))
+    youth = quorate.replicated(type("Youth", (savings, Limited), {"__module__": __name__}))
+    assert replica_of(savings, youth).open(youth, "a").take_again(500) == youth().take(500) == 100
+
+
+LIBRARY = """
+import datetime, pydantic
+class Day(pydantic.BaseModel):
+    day: datetime.date
+    @pydantic.field_validator("day", mode="before")
+    @classmethod
+    def parse(cls, text): return datetime.datetime.strptime(str(text), "%d.%m.%Y").date()
+"""
+
+
+def test_a_class_of_a_library_keeps_its_validator():
+    """A later version would capture another one at import, but only in a process that has served an earlier one."""
+    exec(LIBRARY, library := {"__name__": "some_library"})  # noqa: S102
+    day, validator = library["Day"], library["Day"].__pydantic_validator__
+    watch_constructor(day, False)
+    assert day.__pydantic_validator__ is validator
+
+
+def test_an_old_violation_of_one_record_excuses_none_in_another(bank_of):
+    def head(hint):
+        item = f"class Item(pydantic.BaseModel):\n    name: str\n    stock: {hint}\n@quorate.replicated"
+        return HEAD.replace("@quorate.replicated", item)
+
+    bank = bank_of(
+        body := "items: quorate.Map[str, Item] = quorate.Map()\ndef do(self, code: str): exec(code)", head("int")
+    )
+    bank["a"].do("self.items.update(old=Item(name='old', stock=-1), new=Item(name='new', stock=0))")
+    bank.switch(body, head("pydantic.NonNegativeInt"))
+    with pytest.raises(pydantic.ValidationError):
+        bank["a"].do("self.items['new'].stock = self.items['old'].stock")

@@ -68,14 +68,14 @@ class Enforcement:
     """The checks of one class in a version of state format 6. A ready-made class checks only its arguments, as it
     must be able to hand out what it has accepted."""
 
-    def __init__(self, kind: Kind, scope: Scope) -> None:
+    def __init__(self, kind: Kind, scope: Scope, own_packages: Collection[str]) -> None:
         self._kind: Final = kind
         self._arriving: Final = Checks(scope, is_for_arguments=True)
         self._stored: Final = Checks(scope, is_for_arguments=False)
         self._parameters: Final[dict[object, dict[str, Check]]] = {}
         self._in_json: Final[dict[object, dict[str, Validator | None]]] = {}
         for cls in kind.classes:
-            watch_constructor(cls)
+            watch_constructor(cls, cls.__module__.partition(".")[0] in own_packages)
         methods = () if kind.is_built_in else kind.methods.values()
         self._passed: Final = {one.function: (one, checks) for one in methods if (checks := self._checks_within(one))}
         for name in (name for name, method in kind.methods.items() if method.function in self._passed):

@@ -31,7 +31,9 @@ def unguarded(function: Function) -> Function:
 
 def guard(cls: type, name: str) -> None:
     """Let a method have its arguments checked. The setter of a property `x` has the name `x=`."""
-    member = inspect.getattr_static(cls, name := name.removesuffix("="))
+    name = name.removesuffix("=")
+    owner = next(base for base in cls.__mro__ if name in vars(base))  # in a subclass it would hide a mixin's override
+    member = vars(owner)[name]
     function = member.fset if isinstance(member, property) else member
     if function is None or function in _originals:
         return
@@ -43,4 +45,4 @@ def guard(cls: type, name: str) -> None:
         return function(self, *arguments, **named)
 
     _originals[call] = function
-    setattr(cls, name, member.setter(call) if isinstance(member, property) else call)
+    setattr(owner, name, member.setter(call) if isinstance(member, property) else call)

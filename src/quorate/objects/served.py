@@ -44,6 +44,9 @@ class Served:
         self._marking: Final = MarkingScope(homes=catalogue.homes, renamed=catalogue.renamed)
         exact = self._scope_of(kinds, is_exact=True)
         is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
+        names = [name for kind in kinds.values() for name in (kind.module, *kind.sources)]
+        self.own_packages: Final = frozenset(name.replace("/", ".").partition(".")[0] for name in ("quorate", *names))
+        """The top-level packages of the user's classes and of their modules, and Quorate's."""
         self.classes: Final[dict[str, StoredClass]] = {}
         """The classes by storage name."""
         for kind in kinds.values():
@@ -108,13 +111,6 @@ class Served:
     def _needs_patches(self) -> bool:
         own = [stored.kind.cls for stored in self.classes.values() if not stored.kind.is_built_in]
         return self.has_agreed_values and not all(hasattr(cls, LOCAL_VALUES) for cls in own)
-
-    @cached_property
-    def own_packages(self) -> frozenset[str]:
-        """The top-level packages of the user's classes and of their modules, and Quorate's."""
-        kinds = [stored.kind for stored in self.classes.values()]
-        names = [*(kind.module for kind in kinds), *(path for kind in kinds for path in kind.sources)]
-        return frozenset(name.replace("/", ".").partition(".")[0] for name in ("quorate", *names))
 
     def begin_call(self) -> None:
         """Prepare the process for running users' code."""
@@ -186,7 +182,7 @@ class Served:
     def _with_checks(self, stored: StoredClass) -> StoredClass:
         if self.catalogue.version_format < features.DECLARED_CHECKS:
             return stored
-        return replace(stored, enforcement=Enforcement(stored.kind, stored.scope))
+        return replace(stored, enforcement=Enforcement(stored.kind, stored.scope, self.own_packages))
 
     def _in_force(self, kind: Kind, name: str, *, is_lenient: bool) -> StoredClass:
         history = self.catalogue.classes[name]

@@ -463,7 +463,10 @@ class Checks:
                 if isinstance(error, MemoryError):
                     raise
                 self._read_loaded(judged)  # it may have been moved or copied from another field or entry
-                self._enforce_change(record, state, replaced, comparison.find(cls, state, with_loaded=True))
+                found = comparison.find(cls, state, with_loaded=True)
+                if replaced is not None and not found.is_known_whole:  # another record's old value excuses no edit
+                    raise
+                self._enforce_change(record, state, replaced, found)
             comparison.count(cls, state)
 
     def _read_loaded(self, judged: Judged) -> None:

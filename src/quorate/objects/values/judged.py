@@ -135,13 +135,19 @@ class _Entropy:
 
 
 @cache
-def watch_constructor(cls: Any) -> None:
-    """Let a class note the instances that it accepts during a call, and compare with the agreed time."""
+def watch_constructor(cls: Any, is_own: bool) -> None:
+    """Let a class note the instances that it accepts during a call, and compare with the agreed time.
+
+    A library's class outlives a version. If its validator took notes, a later version would capture that at import in
+    one process and not in another. So only a class that *is_own* gets such a validator.
+    """
     if (layout := layout_of(cls)) is None or not layout.fields:
         return
     nodes = own_nodes(cls) if is_pydantic_class(cls) else []
-    if any(map(_runs_code, nodes)):
+    if is_own and any(map(_runs_code, nodes)):
         replace_validator(cls, _watched)
+    elif any("now_op" in node for node in nodes):
+        replace_validator(cls, with_agreed_time)
     names = ["model_post_init"] if getattr(cls, "__pydantic_post_init__", None) else []
     for name in (name for name in (*names, "__post_init__", "__attrs_post_init__") if hasattr(cls, name)):
         setattr(cls, name, _watched_hook(getattr(cls, name), name))
