@@ -210,6 +210,7 @@ def test_a_cluster_that_has_lost_its_disks_recovers_from_its_increments(members)
             members.run(name, "quorate backup admin backups --incremental")
 
     members.follow("Founding", without=" --tls")
+    members.run("bern", "until quorate status admin >/dev/null; do sleep 1; done")  # a change needs all links
     for name, code in (("bern", 5), ("lima", 5), ("riga", 0)):
         members.run(name, "quorate settings admin history_bytes=100000000 checkpoint_interval=16 --timeout 60", code)
     write_and_collect("oslo", "riga")
