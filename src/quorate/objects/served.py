@@ -25,6 +25,12 @@ from quorate.objects.values.renamed_fields import LostFields
 from quorate.objects.values.scopes import MarkingScope, Renamed, Scope
 
 
+def _packages_of(kinds: Mapping[str, Kind]) -> frozenset[str]:
+    """The top-level packages of the user's classes and of their modules, and Quorate's."""
+    names = [name for kind in kinds.values() for name in (kind.module, *kind.sources)]
+    return frozenset(name.replace("/", ".").partition(".")[0] for name in ("quorate", *names))
+
+
 class Served:
     """The classes of the active version. `use(version)` switches to a version's modules and returns its classes."""
 
@@ -44,9 +50,7 @@ class Served:
         self._marking: Final = MarkingScope(homes=catalogue.homes, renamed=catalogue.renamed)
         exact = self._scope_of(kinds, is_exact=True)
         is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
-        names = [name for kind in kinds.values() for name in (kind.module, *kind.sources)]
-        self.own_packages: Final = frozenset(name.replace("/", ".").partition(".")[0] for name in ("quorate", *names))
-        """The top-level packages of the user's classes and of their modules, and Quorate's."""
+        self.own_packages: Final = _packages_of(kinds)
         self.classes: Final[dict[str, StoredClass]] = {}
         """The classes by storage name."""
         for kind in kinds.values():
@@ -65,12 +69,16 @@ class Served:
         self._by_name: Final[dict[str, list[StoredClass]]] = {}
         for stored in self.classes.values():
             self._by_name.setdefault(stored.kind.name, []).append(stored)
-        self._removed: Final[dict[str, set[str]]] = {}
+
+    @cached_property
+    def _removed(self) -> dict[str, set[str]]:
         """Modules of removed classes, by class name. "" marks a catalogue key without a module."""
-        for key, history in catalogue.classes.items():
+        removed: dict[str, set[str]] = {}
+        for key, history in self.catalogue.classes.items():
             if key not in self.classes:
                 module, _, name = key.rpartition(":")
-                self._removed.setdefault(name, set()).update({module, history.module, *history.former_modules})
+                removed.setdefault(name, set()).update({module, history.module, *history.former_modules})
+        return removed
 
     @cached_property
     def kept(self) -> dict[str, dict[str, str]]:

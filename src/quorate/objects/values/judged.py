@@ -13,7 +13,9 @@ from importlib import import_module
 from itertools import islice
 from random import Random
 from threading import local
+from types import FunctionType
 from typing import Any, Final, NamedTuple
+from weakref import WeakSet
 
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import is_pydantic_class
@@ -27,6 +29,7 @@ CONTENTS: Final = "[...]"
 """The name under which the items of a subclass of `list` and its like count as a field."""
 _CANDIDATES_MAX: Final = 8
 """How many earlier states are compared to find the one from which a record was changed."""
+_watching: Final[WeakSet[Callable[..., Any]]] = WeakSet()
 
 
 def values_of(record: Any) -> dict[str, Any]:
@@ -219,7 +222,15 @@ def _watched_hook(hook: Callable[..., Any], name: str = "") -> Callable[..., Any
         finish()
         return result
 
+    _watching.add(run)
     return run
+
+
+def unwatched(member: Any) -> Any:
+    """A member of a class as it was declared."""
+    while isinstance(member, FunctionType) and member in _watching:
+        member = vars(member)["__wrapped__"]
+    return member
 
 
 def _watched_wrapper(validator: Callable[..., Any]) -> Callable[..., Any]:

@@ -44,6 +44,8 @@ class LostFields(Scope):
 @cache
 def _names_in_methods(layout: Layout) -> frozenset[str]:
     """Return the names that the class's methods use: `__post_init__` may set an attribute that is not a field."""
-    members = (member for base in layout.cls.__mro__ for member in namespace_of(base).values())
+    from quorate.objects.values.judged import unwatched  # it needs the codec, which needs this module
+
+    members = (unwatched(member) for base in layout.cls.__mro__ for member in namespace_of(base).values())
     codes = [code for member in members if (code := getattr(member, "__code__", None)) is not None]
     return frozenset(name for code in codes for name in (*code.co_names, *code.co_consts) if type(name) is str)
