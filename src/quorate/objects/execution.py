@@ -7,8 +7,8 @@ raises changes nothing, and what a method keeps elsewhere is no part of the stat
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cache, partial
 from random import Random
 from typing import Any, Final, Protocol
@@ -24,6 +24,7 @@ from quorate.objects import calls, timers
 from quorate.objects.arguments import read_arguments
 from quorate.objects.calls import JSON_SUFFIX, Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
+from quorate.objects.containers.base import draft_of
 from quorate.objects.deliveries import GIVE_BACK, Delivering
 from quorate.objects.descriptors import unreadable
 from quorate.objects.enforcement import CallChecks, unchanged_fields
@@ -32,6 +33,7 @@ from quorate.objects.evolution.migrations import ONLY_IN_METHODS
 from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.evolution.upgrade import migrate
 from quorate.objects.format_2.classes import in_format_2
+from quorate.objects.inner_calls import guarded
 from quorate.objects.inspection import (
     CLASSES,
     OF_NO_CLASS,
@@ -153,6 +155,7 @@ class Execution:
     def __init__(self, served: Served, service: Service, context: Context, rows: ChangedRows) -> None:
         self._served, self._service, self._context, self._rows = served, service, context, rows
         self._used: dict[bytes, _Used] = {}
+        self._set_aside: dict[bytes, _Used] = {}
         self.hashes: dict[int, int] = {}
         """Hashes of the loaded objects, by id (`surroundings.hash_of`)."""
         self._changes = 0
@@ -375,6 +378,8 @@ class Execution:
             loaded = self._new(stored, name) if row is None else self._up_to_date(stored, key, row)
             for field in stored.kind.tokens if row is None else ():
                 loaded.instance.__dict__[field] = rows.get(_TOKEN + stored.name.encode()) or 0
+            if key in self._set_aside:
+                vars(loaded.instance).update(draft_of(vars(self._set_aside[key].loaded.instance), rows))
             self.hashes[id(loaded.instance)] = 1 + crc32(key)
             as_it_was = None if is_stored else loaded.source or loaded.row(is_stored=False)
             if stored.enforcement is not None:
@@ -505,6 +510,21 @@ class Execution:
         return has_queue(stored.kind, self._context.state_format)
 
     # For `objects.surroundings`
+
+    @contextmanager
+    def dry_run(self) -> Iterator[None]:
+        """Let code open copies of the objects, and discard its changes, its timers and its draws."""
+        kept, checks = vars(self).copy(), guarded.checks
+        self._rows, self._set_aside, self._used = ChangedRows(self._rows), self._set_aside | self._used, {}
+        self.hashes, self._timer_arguments, self._generators, guarded.checks = {}, [], {}, {}
+        self.next_seed, self._only_reads = lambda context: context.seed, False
+        try:
+            yield
+        finally:
+            self._note_assignments()
+            self._clear_caches()
+            vars(self).update(kept, _load_work=self._load_work)
+            guarded.checks = checks
 
     def open(self, cls: type, name: str) -> Any:
         """Load an object for `quorate.open_object`."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from datetime import UTC, datetime, timedelta
 from random import Random
 from threading import get_ident
@@ -132,6 +132,20 @@ def surround(surroundings: Surroundings | None) -> Surroundings | None:
 def current_surroundings() -> Surroundings | None:
     """Return the running method's execution environment, or None."""
     return _present
+
+
+@contextmanager
+def dry_run() -> Iterator[None]:
+    """Discard what the block does to objects, timers and random numbers. The fast path aborts at any of that."""
+    if (present := _present) is None:
+        yield
+        return
+    generator, present.generator = present.generator, None
+    try:
+        with getattr(present.host, "dry_run", nullcontext)():
+            yield
+    finally:
+        present.generator = generator
 
 
 def hash_of(instance: object) -> int:

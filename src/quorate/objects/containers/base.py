@@ -7,7 +7,7 @@ garbage-collected later (`objects.rows`).
 from __future__ import annotations
 
 from collections.abc import Callable
-from copy import copy
+from copy import copy, deepcopy
 from dataclasses import dataclass
 from functools import cached_property, partial
 from operator import is_
@@ -290,6 +290,15 @@ class Container:
         self._rows.put(self._head_key, None)
         self._cached_head = None
         discard(self._rows, prefix, first, end)
+
+
+def draft_of(fields: dict[str, Any], rows: Rows) -> dict[str, Any]:
+    """Copy an object's fields as the running call has left them. Its containers get *rows*, a buffer over their own."""
+    attached = [one for one in fields.values() if isinstance(one, Container) and one.is_attached]
+    copies: dict[int, Any] = {id(one): one._attached(rows, one._head_key, one._contents) for one in attached}
+    for one in attached:
+        copies[id(one)]._live, copies[id(one)]._keys = deepcopy((one._live, one._keys), copies)
+    return deepcopy(fields, copies)
 
 
 def _snapshot(record: Any, fields: tuple[str, ...]) -> tuple[Any, ...]:

@@ -17,6 +17,7 @@ from types import FunctionType
 from typing import Any, Final, NamedTuple
 from weakref import WeakSet
 
+from quorate.objects.surroundings import dry_run
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import is_pydantic_class
 from quorate.objects.values.instances import EXTRA, layout_of
@@ -122,7 +123,8 @@ def repeating() -> Iterator[None]:
     before = running.judged, running.entropy
     running.judged, running.entropy = None, _Entropy()
     try:
-        yield
+        with dry_run():
+            yield
     finally:
         running.judged, running.entropy = before
 
