@@ -34,7 +34,7 @@ from quorate.messages.records import CheckpointRecord, DecidedRecord, RecoveryRe
 from quorate.messages.tree import NodeKind
 from quorate.runtime.disk.attempts import Executing
 from quorate.runtime.disk.durability import make_place, owner_of, storage_of
-from quorate.runtime.disk.old_copy import mark_old_copy
+from quorate.runtime.disk.old_copy import OLD_COPY_FILE, mark_old_copy
 from quorate.runtime.disk.results_file import RESULTS_FILE, ResultsFile, highest_noted
 from quorate.runtime.disk.skipped import Batch, write_skipped
 from quorate.runtime.divergence.recorder import DIVERGENCE_FILE, Saved
@@ -281,6 +281,20 @@ def test_more_than_f_old_copies_are_never_complete(tmp_path: Path, old: tuple[in
         mark_old_copy(storage_of(load_replica(folders[number])), 4)
     summary, state = restored_from(folders)
     assert (total_in(state), summary.may_be_missing is None) == (5, len(old) == 1)
+
+
+@pytest.mark.parametrize("damage", [b"", b"0\n", b"\0\0", None])
+def test_a_damaged_marker_does_not_clear_an_old_copy(tmp_path: Path, damage: bytes | None) -> None:
+    folders = write_folders(Group(4, SETTINGS), tmp_path)
+    marker = storage_of(load_replica(folders[0])) / OLD_COPY_FILE
+    marker.mkdir() if damage is None else marker.write_bytes(damage)
+    with pytest.raises(ConfigurationError, match="quorate recover"):
+        restored_from(folders)
+
+
+def test_an_old_copy_that_cannot_be_marked_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(ConfigurationError, match="cannot be written"):
+        mark_old_copy(tmp_path / "unmounted", 4)
 
 
 def test_what_a_new_view_left_behind_does_not_come_back(tmp_path: Path) -> None:

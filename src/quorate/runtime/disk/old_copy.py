@@ -5,25 +5,39 @@ Catching up hides such a replica from its peers, but does not bring back the vot
 
 from __future__ import annotations
 
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from quorate.errors import ConfigurationError
 from quorate.host.folder_sync import write_durably
 
 OLD_COPY_FILE: Final = "old-copy"
 
 
 def mark_old_copy(storage: Path, checkpoint: int) -> None:
-    """Record that the replica had signed *checkpoint*, which its storage lacked. Call it again after a failure."""
+    """Record that the replica had signed *checkpoint*, which its storage lacked. Raises ConfigurationError."""
     if not read_old_copy(storage):
-        with suppress(OSError):
+        try:
             write_durably(storage / OLD_COPY_FILE, b"%d\n" % checkpoint)
+        except OSError as error:
+            raise _refusal(storage, f"written ({error.strerror})") from error
 
 
 def read_old_copy(storage: Path) -> int:
-    """Return the checkpoint in the marker, or 0 without one."""
+    """Return the checkpoint in the marker, or 0 without one. Raises ConfigurationError."""
     try:
-        return int((storage / OLD_COPY_FILE).read_bytes())
-    except (OSError, ValueError):
+        checkpoint = (storage / OLD_COPY_FILE).read_bytes().strip()
+    except FileNotFoundError:
         return 0
+    except OSError as error:
+        raise _refusal(storage, f"read ({error.strerror})") from error
+    if not checkpoint.isdigit() or not int(checkpoint):
+        raise _refusal(storage, "read (it is damaged)")
+    return int(checkpoint)
+
+
+def _refusal(storage: Path, failed_to_be: str) -> ConfigurationError:
+    return ConfigurationError(
+        f"{storage / OLD_COPY_FILE} marks an old copy of a replica's folder, and cannot be {failed_to_be}: "
+        "run `quorate recover` on that folder, and leave it out of backups until then"
+    )
