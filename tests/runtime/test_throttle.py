@@ -242,8 +242,24 @@ def test_a_backlog_drains_in_proportion_to_its_work(message_type, is_contended):
 def test_watches_wait_only_while_somebody_contends():
     replica, heavy = in_debt()
     replica.meter.clock = lambda: replica.now
-    replica.meter.charge(A, AWAIT, heavy, 1, replica.now - 50_000)
+    replica.meter.charge(A, AWAIT, heavy, 1, replica.now - 40_000)
     assert not replica.meter.may_watch(A)
     replica.serve(A, heavy, accounts.ACTIVE)
     assert A in replica.meter.throttled
     assert replica.meter.may_watch(A)
+
+
+@pytest.mark.parametrize("work", [60_000, SECOND, 30 * SECOND])
+def test_watches_that_outlast_the_activity_of_others_get_a_sixth_too(work):
+    replica, used = Replica(), 0
+    replica.meter.clock = lambda: replica.now
+    began = replica.now
+    while replica.now < began + 60 * work:
+        if replica.meter.may_watch(A):
+            replica.now, used = replica.now + work, used + work
+            replica.meter.charge(A, AWAIT, None, 1, replica.now - work)
+            replica.throttle.settle(replica.now)
+        replica.now += work // 20
+        replica.serve(B, None, 50)
+        assert replica.meter.may_watch(B)
+    assert used / (replica.now - began) == pytest.approx(1 / 6, abs=0.02)

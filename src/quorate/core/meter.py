@@ -13,6 +13,9 @@ WATCH_SLOWDOWN: Final = 6
 messages still get through."""
 WATCH_CREDIT: Final = 10_000
 """Maximum unused time, in microseconds, that the watches of throttled clients can save up for a burst."""
+SLOW_WATCH: Final = 50_000
+"""Microseconds from which one evaluation of a watch throttles its key's watches by itself. No other client can be
+served meanwhile, so none would appear to be active."""
 
 
 class Meter:
@@ -26,6 +29,8 @@ class Meter:
         self.is_contended = True
         """Whether an unthrottled client is active. If none is, watches are not slowed down."""
         self._watches_resume_at = 0
+        self._slow_watchers: dict[bytes, int] = {}
+        """When each key with a slow watch may have the next one evaluated."""
 
     def now(self) -> int:
         """Return the time in microseconds. Unlike `Core.now`, it advances during a turn."""
@@ -39,8 +44,13 @@ class Meter:
         self.charges.append((client, kind, number, operations, work))
         if kind == AWAIT and self.is_contended and client in self.throttled:
             self._watches_resume_at = max(self._watches_resume_at, began - WATCH_CREDIT) + WATCH_SLOWDOWN * work
+        if kind == AWAIT and work >= SLOW_WATCH:
+            self._slow_watchers = {key: until for key, until in self._slow_watchers.items() if until > began}
+            self._slow_watchers[client] = began + WATCH_SLOWDOWN * work
 
     def may_watch(self, client: bytes) -> bool:
         """Whether a watch of this client may be re-evaluated now. Watches are throttled here because no message
         triggers them, so the runtime cannot delay them."""
+        if client in self._slow_watchers and self.now() < self._slow_watchers[client]:
+            return False
         return not self.is_contended or client not in self.throttled or self.now() >= self._watches_resume_at
