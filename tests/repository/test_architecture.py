@@ -132,7 +132,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis.gateway": {"client", "config", "errors", "folders", "gateways", "messages", "native", "redis.engine"},
     "redis.text": {"errors"},
     "redis.tools": {"messages", "redis.engine", "redis.text", "services"},
-    "redis.lab": {"client", "errors", "lab.attack", "lab.chaos", "lab.sim", "redis.engine"},
+    "redis.lab": {"admin", "client", "errors", "lab.attack", "lab.chaos", "lab.sim", "redis.engine", "redis.tools"},
     "redis.migration": {"errors", "gateways", "messages", "redis.engine", "redis.gateway", "redis.rdb"},
     "files.large_reads": {"client", "files.protocol", "store"},
     "files.client": {"client", "errors", "files.large_reads", "files.protocol"},

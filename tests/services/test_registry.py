@@ -23,8 +23,6 @@ MAY_NAME_REDIS = {
     "cli/redis.py": "that command",
     "cli/redis_scripts.py": "its subcommand `scripts`",
     "cli/gateway.py": "the command `quorate gateway redis`",
-    "lab/chaos/endless_calls.py": "an endless Lua script",
-    "cli/laboratory/chaos.py": "the settings for that script",
 }
 
 

@@ -24,4 +24,5 @@ DESCRIPTION: Final = Description(
     sample_operation=lazy("quorate.redis.lab.samples:sample_operation"),
     dialect=lazy("quorate.redis.lab.dialect:RedisStrings"),
     callers=lazy("quorate.redis.lab.callers:callers_of_redis"),
+    endless_calls=lazy("quorate.redis.lab.endless_scripts:EndlessScripts"),
 )

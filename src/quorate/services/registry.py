@@ -103,6 +103,8 @@ class Description(NamedTuple):
     """For `receipt verify`: an operation as it is shown in a terminal."""
     why_unprovable: Callable[[bytes], str | None] = lambda operation: None
     """For receipts: returns why an operation's result would not prove its execution, or None if it would."""
+    endless_calls: Callable[[Any], Any] | None = None
+    """For `chaos`: makes a `lab.chaos.endless_calls.EndlessCalls` from an administrator's folder."""
 
 
 def describe(name: str) -> Description:

@@ -88,7 +88,7 @@ class Terms(NamedTuple):
     @property
     def has_endless_calls(self) -> bool:
         """Whether the run has calls that never end. They need Lua or a copy of the module, and a low `call_cpu_ms`."""
-        can_loop = describe(self.service) is describe("redis") or upgradable_module(self.service) is not None
+        can_loop = describe(self.service).endless_calls is not None or upgradable_module(self.service) is not None
         return self.has_changes and not self.has_default_settings and can_loop
 
     def plan(self) -> list[Step | Change]:

@@ -12,14 +12,10 @@ from typing import Final
 
 import msgspec
 
-from quorate.admin.members import change_settings
-from quorate.admin.watching import Options
 from quorate.client.aio import AsyncClient, connect
 from quorate.errors import CallAborted
-from quorate.lab.chaos.plan import SMALL_WORK_MS
 from quorate.lab.chaos.workload import BaseWorkload
 from quorate.objects.calls import Call, Returned, decode_answer, encode_plain
-from quorate.services.registry import describe
 
 CALL_CPU_MS: Final = 1000
 SOURCE: Final = b"""
@@ -98,9 +94,8 @@ class ChaosCounter:
 """
 """Appended to the copy of the user's module, since replicas never interrupt Quorate's own code. A process that goes on
 after an interrupt has a torn cache, and counts wrongly."""
-_SCRIPT: Final = "while true do redis.call('INCR', KEYS[1]) end"
 _SLOW_CALLS: Final = 6
-_TIMEOUT_SECONDS: Final = 170.0
+TIMEOUT_SECONDS: Final = 170.0
 _Kind = Callable[[AsyncClient], Awaitable[None]]
 
 
@@ -153,13 +148,13 @@ class EndlessCalls(BaseWorkload):
         self.judge([endless], [before, after])
 
     async def _in_read(self, client: AsyncClient) -> None:
-        read = client.ask_later(_operation("read_forever"), True, _TIMEOUT_SECONDS)
+        read = client.ask_later(_operation("read_forever"), True, TIMEOUT_SECONDS)
         self.judge(await asyncio.gather(read, return_exceptions=True), await self._outcomes(client, "add"))
 
     async def _in_watch(self, client: AsyncClient) -> None:
         await self._add(client)
-        known = await client.ask_later(operation := _operation("watched"), True, _TIMEOUT_SECONDS)
-        watch = asyncio.create_task(asyncio.wait_for(client.next_answer(operation, known), _TIMEOUT_SECONDS))
+        known = await client.ask_later(operation := _operation("watched"), True, TIMEOUT_SECONDS)
+        watch = asyncio.create_task(asyncio.wait_for(client.next_answer(operation, known), TIMEOUT_SECONDS))
         await self._add(client)  # meanwhile the replicas get the watch
         await self._outcomes(client, "set_trap")
         self.judge(await asyncio.gather(watch, return_exceptions=True), await self._outcomes(client, "add"))
@@ -182,27 +177,8 @@ class EndlessCalls(BaseWorkload):
         return await asyncio.gather(*(self._call(client, method) for method in methods), return_exceptions=True)
 
     async def _call(self, client: AsyncClient, method: str) -> object:
-        answer = decode_answer(await client.invoke(_operation(method), _TIMEOUT_SECONDS))
+        answer = decode_answer(await client.invoke(_operation(method), TIMEOUT_SECONDS))
         return msgspec.msgpack.decode(answer.values[0]) if isinstance(answer, Returned) else answer
-
-
-class EndlessScripts(EndlessCalls):
-    """The same for Redis, where the endless call is a Lua script."""
-
-    def __init__(self, folder: Path) -> None:
-        super().__init__(folder)
-        self._kinds = cycle([partial(self._in_write, _SCRIPT)])
-
-    async def call(self) -> None:
-        """Raise the budget of work for this call, as it would end the script before the limit does."""
-        await change_settings(Options(self._folder), {"operation_work_ms": 5 * CALL_CPU_MS})
-        await super().call()
-        await change_settings(Options(self._folder), {"operation_work_ms": SMALL_WORK_MS})
-
-    async def _call(self, client: AsyncClient, method: str) -> object:
-        words = [b"INCR"] if method == "add" else [b"EVAL", method.encode(), b"1"]
-        reply = await client.invoke(describe("redis").encode([*words, b"chaos-counter"]), _TIMEOUT_SECONDS)
-        return int(reply[1:]) if reply.startswith(b":") else reply
 
 
 def _operation(method: str) -> bytes:

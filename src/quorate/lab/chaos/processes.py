@@ -10,6 +10,7 @@ import signal
 from asyncio.subprocess import PIPE
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import Final, cast
@@ -36,7 +37,7 @@ from quorate.folders.member_folders import NO_KEY, create_member
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.paths import Path as LinkPath
 from quorate.lab.chaos.clients import ReconnectingClient
-from quorate.lab.chaos.endless_calls import EndlessCalls, EndlessScripts
+from quorate.lab.chaos.endless_calls import EndlessCalls
 from quorate.lab.chaos.members import CLIENTS, GATEWAYS
 from quorate.lab.chaos.plan import Change, ChangeKind, name_of
 from quorate.lab.chaos.upgrades import WorkingCopy
@@ -44,7 +45,7 @@ from quorate.lab.relay import Relay
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.runtime.disk.durability import storage_of
-from quorate.services.registry import gateway_name
+from quorate.services.registry import describe, gateway_name
 
 NAMESPACE_PORT: Final = 7000
 _GATEWAY_SECONDS: Final = 30.0
@@ -89,11 +90,9 @@ class LocalMachines:
         self._random = Random(f"log levels {seed}")
         self._clients = [ReconnectingClient(cluster.path / name) for name in CLIENTS]
         has_watchdogs = native.is_used and not in_python and cluster.configuration.settings.durability != "memory"
-        self.endless_calls: Final = (
-            EndlessScripts(cluster.client())
-            if classes is None
-            else EndlessCalls(cluster.client(), seed, ends_c_code=has_watchdogs)
-        )
+        of_classes = partial(EndlessCalls, seed=seed, ends_c_code=has_watchdogs)
+        make_endless_calls = describe(cluster.configuration.service).endless_calls or of_classes
+        self.endless_calls: Final[EndlessCalls] = make_endless_calls(cluster.client())
         self._children = Children()
         self._replicas: dict[int, Child] = {}
         self._gateways: dict[int, Child] = {}
