@@ -344,11 +344,15 @@ class TestCertificates:
 
         assert bench.reply(63, Outcome.EXECUTED, b"1", view=9) == []
 
-    @pytest.mark.parametrize("results", [(), (b"1", b"2", b"3")])
-    def test_no_results_or_more_than_operations(self, bench: Bench, results: tuple[bytes, ...]) -> None:
+    def test_more_results_than_operations(self, bench: Bench) -> None:
         bench.open(b"a", b"b")
 
-        assert "outcome unknown" in str(failure(bench.certificate(Outcome.EXECUTED, *results)))
+        assert "outcome unknown" in str(failure(bench.certificate(Outcome.EXECUTED, b"1", b"2", b"3")))
+
+    def test_stuck_8_a_reply_may_have_no_results(self, bench: Bench) -> None:
+        bench.open(b"a", b"b")
+
+        assert bench.certificate(Outcome.EXECUTED) == [Completed(())]
 
     def test_exec_3_a_full_reply_has_the_first_results(self, bench: Bench) -> None:
         bench.open(b"a", b"b")

@@ -99,6 +99,10 @@ class Shop:
         sum(at * at for at in range(10**6))
         return self.sell()
 
+    def plan_many(self) -> None:
+        for _ in range(50):
+            quorate.call_later(0, self.sell_slowly)
+
     def plan(self) -> None:
         quorate.call_later(0, self.sell)
         quorate.call_later(0, self.loop)
@@ -193,6 +197,16 @@ def test_many_slow_calls_share_the_limit_and_all_succeed(start_cluster, call):
     cluster = start_cluster("--service", "stuck_shop", "--replicas", "1").wait_until_up()
     assert sorted(call(cluster.directory, *["sell_slowly"] * 50)) == list(range(1, 51))
     assert "is suspended from concurrent calls" in run_quorate("status", str(cluster.directory)).stdout
+    assert "restarting" not in cluster.output
+
+
+@pytest.mark.cluster_settings(call_cpu_ms=400)
+def test_many_slow_timers_let_calls_in_between_and_all_fire(start_cluster, call):
+    cluster = start_cluster("--service", "stuck_shop", "--replicas", "1").wait_until_up()
+    call(cluster.directory, "plan_many")
+    sales = call(cluster.directory, "sell")
+    assert sales[0] < 50
+    eventually(lambda: sales.extend(call(cluster.directory, "sell")) or sales[-1] == 50 + len(sales), "all timers")
     assert "restarting" not in cluster.output
 
 

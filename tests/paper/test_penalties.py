@@ -60,6 +60,23 @@ def test_stuck_8_calls_that_exceed_the_limit_together_run_one_by_one_without_a_r
     assert group.call(b"add 1", b"add 1") == (Outcome.EXECUTED, (b"14", b"15"))
 
 
+@BOTH_RULES
+def test_stuck_8_many_sessions_gain_a_key_nothing(rules):
+    group = Callers(rules=rules)
+    group.fail = group.exceed_share
+    sessions = [group.open_session(timestamp=timestamp) for timestamp in range(3, 9)]
+    group.call(SLOW, SLOW)
+    for session in sessions:
+        frame = group.request((b"add 1", b"add 1"), session, 50)
+        for number in range(4):
+            group.receive(number, frame)
+    group.advance(1500)
+    replies = {reply.session: reply for _, reply in group.replies if reply.timestamp == 50}
+    counts = [len(replies[session].results) for session in sessions]
+    assert sum(counts) == group.totals()[0] - 10 < len(sessions)
+    assert set(counts) == {0, 1}
+
+
 @pytest.mark.parametrize(("slow", "state_format"), [(range(3), 6), (range(4), 5)])
 def test_stuck_8_nothing_is_cut_if_a_replica_has_finished_or_the_format_is_old(slow, state_format):
     group = Callers(slow, state_format=state_format)

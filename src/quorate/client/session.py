@@ -63,7 +63,8 @@ class SendRequest(NamedTuple):
 class Completed(NamedTuple):
     """The results of the request's operations, in their order. A result is None if the service failed, or if the
     client may only read and the operation may have changed something. If there are fewer results than operations,
-    the others were not executed: the reply or budget was used up, they no longer fit (EXEC-3), or the session expired.
+    the others were not executed: the reply or budget was used up, they no longer fit (EXEC-3), the key may have no
+    concurrent calls (STUCK-8), or the session expired.
     """
 
     results: Results
@@ -511,9 +512,7 @@ class Session:
 
     def _on_executed(self, ballot: Ballot, now: int) -> None:
         assert self._operations is not None
-        assert self._outstanding is not None
-        fewest = 1 if self._outstanding.request.operations else 0  # EXEC-3: a reply has room for the first result
-        if not fewest <= len(ballot.results) <= len(self._operations):
+        if len(ballot.results) > len(self._operations):
             self._on_unexpected(ballot, now)
             return
         self._last_used = now

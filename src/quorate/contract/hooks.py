@@ -26,8 +26,11 @@ class Positions(Protocol):
     def position(self) -> int:
         """The position of the running operation or timer."""
 
-    def begin_timer(self, index: int) -> bool:
+    def begin_timer(self, index: int, client: bytes) -> bool:
         """Give the tick's timer with this index a position of its own. Return False if that is dropped (GUARD-4)."""
+
+    def ends_tick(self, context: Context) -> bool:
+        """STUCK-8: whether the timer that has just run is the last of its tick."""
 
     def ask_for_restart(self, cause: str) -> None:
         """Let the running query be the last call of the service in this process (GUARD-8)."""
@@ -38,10 +41,14 @@ class NoPositions:
 
     position = 0
 
-    def begin_timer(self, index: int) -> bool:
+    def begin_timer(self, index: int, client: bytes) -> bool:
         """Return True: nothing is dropped."""
         self.position = index
         return True
+
+    def ends_tick(self, context: Context) -> bool:
+        """Return False: there is no limit."""
+        return False
 
     def ask_for_restart(self, cause: str) -> None:
         """Do nothing: the process is not a replica's."""

@@ -117,7 +117,7 @@ class Core:
         self.large_results = LargeResults()
         self.reads = WaitingReads(*room)
         self.awaits = Awaits(self.hooks.read_tracker, self.meter)
-        self.guard = Guard()
+        self.guard = Guard(self.tables.penalties)
         if self.hooks.follow_positions is not None:
             self.hooks.follow_positions(self.guard)
         self.replay = Replay()

@@ -22,7 +22,7 @@ from quorate.core import checkpoints, epochs, guard, penalties, reconfiguration,
 from quorate.core.context import Core
 from quorate.core.disk_table import DiskReport
 from quorate.core.effects import CloseLinks
-from quorate.core.guard import raise_own_trouble
+from quorate.core.guard import raise_if_interrupted, raise_own_trouble
 from quorate.core.log import OpenBatch, Phase
 from quorate.core.meter import REQUEST
 from quorate.core.normal_case import answer_executed, may_be_undone
@@ -35,7 +35,7 @@ from quorate.core.tables import ReplicatedTables, Results, Verdict
 from quorate.errors import InvariantViolation, require
 from quorate.messages.access import Grant
 from quorate.messages.protocol import Outcome, Request
-from quorate.messages.skips import NOWHERE, Skip, StuckRecord, share_of
+from quorate.messages.skips import NOWHERE, Skip, StuckRecord
 
 NEVER: Final = 2**63 - 1
 
@@ -185,12 +185,6 @@ def raise_if_skipped(core: Core, sequence_number: int, digest: bytes, before: Sk
         raise guard.OwnTrouble("an operator had it skipped while it ran, so it is undone")
 
 
-def raise_if_interrupted(core: Core, sequence_number: int) -> None:
-    """Raise OwnTrouble if the runtime wants this batch to end."""
-    if (interruption := core.guard.interruption) is not None and interruption.sequence_number == sequence_number:
-        raise guard.OwnTrouble(interruption.cause)
-
-
 def stop_at(core: Core, sequence_number: int, batch: OpenBatch, reason: str) -> None:
     """DISK-7: roll back and halt at a batch whose replay differs, until a restart or a state transfer."""
     core.guard.batch = guard.Failure(sequence_number, batch.digest, reason, NEVER, 0)
@@ -234,6 +228,7 @@ def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
             return run_requests(core, sequence_number, batch)
     finally:
         core.guard.dropped, core.guard.first_position = (), 0
+        core.guard.served.clear()
         core.replay.end()
 
 
@@ -249,16 +244,7 @@ def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[Exe
         tables = core.tables
         context = Context(b"", tables.time, tables.seed, sequence_number, (), tables.state_format)
         guard.tick(core, context._replace(is_disk_full=tables.disks.alarm))
-    if core.guard.dropped:
-        suspend_concurrent_calls(core, batch)
     return [execute_request(core, one, sequence_number, at, batch.digests[at]) for at, one in positioned(core, batch)]
-
-
-def suspend_concurrent_calls(core: Core, batch: OpenBatch) -> None:
-    """STUCK-8: penalise the keys whose share of this batch is dropped."""
-    for client in dict.fromkeys(request.client for request in batch.requests):
-        if share_of(client) in core.guard.dropped:
-            core.tables.penalties.note_drop(client, [penalties.CONCURRENT_CALLS], core.tables.time, spares_first=False)
 
 
 def positioned(core: Core, batch: OpenBatch) -> Iterator[tuple[int, Request]]:
@@ -394,8 +380,8 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
     results: list[bytes | None] = []
     limit, size = core.settings.reply_bytes_max, 0
     budget = fill_budget(core)
+    operations = operations_due(core, request)
     suspended = tables.penalties.expire(request.client, tables.time)
-    operations = request.operations[:1] if penalties.CONCURRENT_CALLS in suspended else request.operations
     for position, operation in enumerate(operations, core.guard.first_position):
         if size > limit or (budget is not None and budget[0] < 0):
             break
@@ -419,6 +405,16 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
         size += 0 if result is None else len(result)
         results.append(result)
     return outcome, tuple(results)
+
+
+def operations_due(core: Core, request: Request) -> Sequence[bytes]:
+    """STUCK-8: a key that is suspended from concurrent calls gets one operation in a batch, for all of its sessions.
+    Its clients send the others again."""
+    if not core.guard.has_no_concurrency(request.client, core.tables.time):
+        return request.operations
+    is_first = request.client not in core.guard.served
+    core.guard.served.add(request.client)
+    return request.operations[:1] if is_first else ()
 
 
 def is_aborted(core: Core, client: bytes, operation: bytes, position: int, suspended: Collection[str]) -> bool:

@@ -34,9 +34,21 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 
 from quorate.contract.error_origin import raising_module
 from quorate.core.effects import Failure as Failure
+from quorate.core.penalties import CONCURRENT_CALLS, Penalties
 from quorate.core.ports import Context
 from quorate.errors import InvariantViolation, NotReady
-from quorate.messages.skips import FIRST_TIMER, NOWHERE, TICK, Skip, Stance, StuckRecord, covers, is_share, label
+from quorate.messages.skips import (
+    FIRST_TIMER,
+    NOWHERE,
+    TICK,
+    Skip,
+    Stance,
+    StuckRecord,
+    covers,
+    is_share,
+    label,
+    share_of,
+)
 from quorate.messages.tree import Path
 
 if TYPE_CHECKING:
@@ -191,14 +203,19 @@ class Poll:
 class Guard:
     """A replica's record of service failures."""
 
-    def __init__(self) -> None:
+    def __init__(self, penalties: Penalties) -> None:
         self.attempts: Attempts = NoAttempts()
+        self._penalties: Final = penalties
         self.is_skipping = False
         """Whether the batch that is being executed is skipped."""
         self.dropped: tuple[int, ...] = ()
         """The positions of the operations that are left out of the batch that is being executed."""
         self.first_position = 0
         """The position of the first operation of the request that is being executed."""
+        self.timer_client = b""
+        """The key that has set the running timer. It is empty until a tick's first timer begins."""
+        self.served: Final[set[bytes]] = set()
+        """The keys without concurrent calls that have had their operation in the running batch (STUCK-8)."""
         self.dropped_at = 0
         """The last batch that was executed without one of its operations (STUCK-6)."""
         self.interruption: Interruption | None = None
@@ -229,10 +246,33 @@ class Guard:
         """The position of the running operation or timer."""
         return self.attempts.position[0]
 
-    def begin_timer(self, index: int) -> bool:
+    def begin_timer(self, index: int, client: bytes) -> bool:
         """Give the tick's timer with this index a position of its own. Return False if that is dropped (GUARD-4)."""
-        self.attempts.position[0] = FIRST_TIMER + index
+        self.timer_client, self.attempts.position[0] = client, FIRST_TIMER + index
         return FIRST_TIMER + index not in self.dropped
+
+    def ends_tick(self, context: Context) -> bool:
+        """STUCK-8: whether the timer that has just run is the last of its tick."""
+        return self.is_interrupted(context.sequence_number) or self.has_no_concurrency(self.timer_client, context.time)
+
+    def has_no_concurrency(self, client: bytes, time: int) -> bool:
+        """STUCK-8: whether a key is suspended from concurrent calls. That begins here if its share is dropped."""
+        if CONCURRENT_CALLS in self._penalties.suspensions(client, time):
+            return True
+        if is_dropped := share_of(client) in self.dropped:
+            self._penalties.note_drop(client, [CONCURRENT_CALLS], time, spares_first=False)
+        return is_dropped
+
+    def is_interrupted(self, sequence_number: int) -> bool:
+        """Whether the runtime wants this batch to end."""
+        return self.interruption is not None and self.interruption.sequence_number == sequence_number
+
+
+def raise_if_interrupted(core: Core, sequence_number: int) -> None:
+    """Raise OwnTrouble if the runtime wants this batch to end."""
+    if core.guard.is_interrupted(sequence_number):
+        assert core.guard.interruption is not None
+        raise OwnTrouble(core.guard.interruption.cause)
 
 
 def waiting_record(attempts: Attempts, sequence_number: int, digest: bytes) -> StuckRecord | None:
@@ -303,7 +343,7 @@ def _is_of_system(error: OSError) -> bool:
 def tick(core: Core, context: Context) -> None:
     """GUARD-1: run the service's tick. GUARD-4: a skipped batch runs `skip_tick` instead."""
     run = core.hooks.skip_tick if core.guard.is_skipping or TICK in core.guard.dropped else core.service.tick
-    core.guard.attempts.position[0] = TICK
+    core.guard.timer_client, core.guard.attempts.position[0] = b"", TICK
     try:
         if run is not None:
             run(context)
@@ -312,6 +352,7 @@ def tick(core: Core, context: Context) -> None:
         core.refuse("SERVICE", f"raised {type(error).__name__}", "tick")
         core.guard.tick_rests_until = core.now + FIRST_PAUSE
     core.guard.attempts.position[0] = NOWHERE
+    raise_if_interrupted(core, context.sequence_number)
 
 
 def next_deadline(core: Core) -> int | None:

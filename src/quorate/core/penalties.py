@@ -27,7 +27,7 @@ METHODS_MAX: Final = 16
 NAME_LENGTH_MAX: Final = 80
 ALL_CALLS: Final = "all calls"
 CONCURRENT_CALLS: Final = "concurrent calls"
-"""A request of a key that is suspended from these ends after one operation (STUCK-8)."""
+"""A key that is suspended from these gets one operation and one timer in a batch (STUCK-8)."""
 
 
 class Penalty(NamedTuple):

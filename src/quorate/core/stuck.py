@@ -9,8 +9,8 @@ STUCK-4  With a quorum of DROP the batch runs without the operation. With a quor
 STUCK-5  A replica that has passed the operation answers with that quorum, or with RUN if it was never stuck on it.
 STUCK-6  A drop is followed by a checkpoint, which replicas without a vote fetch.
 STUCK-7  A stuck replica moves on to a round that f + 1 others have reached, and is stuck there without another try.
-STUCK-8  A key's operations in one batch share the limit. A replica at which they exceed it together is stuck on that
-         *share*, between two of them. If it is dropped, the key's requests end after one operation, for a while.
+STUCK-8  A key's operations and timers in one batch share the limit. A replica at which they exceed it together is stuck
+         on that *share*, between two of them. If it is dropped, the key gets one of each in a batch, for a while.
 """
 
 from __future__ import annotations

@@ -80,7 +80,7 @@ class StuckRecord(NamedTuple):
 
 def share_of(client: bytes) -> int:
     """Return the position of a key's operations as a whole."""
-    return FIRST_SHARE + int(client.hex()[:SHARE_DIGITS], 16)
+    return FIRST_SHARE + int.from_bytes(client[: SHARE_DIGITS // 2])
 
 
 def is_share(position: int) -> bool:

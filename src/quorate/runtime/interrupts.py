@@ -7,8 +7,8 @@ the GIL from the thread, as a regular expression does. The timer's handler then 
 The replica then replaces its process (GUARD-8). If a call does not react, as in C code, the heartbeat of the samples
 ends, and a native thread replaces the process in the middle of the turn.
 
-The samples also add up each key's operations in a batch (STUCK-8). Those are not interrupted: the core ends the batch
-after the running one.
+The samples also add up each key's operations and timers in a batch (STUCK-8). Those are not interrupted: the core ends
+the batch after the running one.
 """
 
 from __future__ import annotations
@@ -148,16 +148,21 @@ class Interrupts:
         """STUCK-8: charge the time since the last sample to the key whose operation is running."""
         if (batch := self._attempts.present) != self._shared_batch or self._core.guard.interruption is not None:
             self._shared_batch, self._shares = batch, Counter()
-        elif now.call is not None and not isinstance(now.call, Call):
-            self._shares[now.call[1].client] += round(1000 * (now.cpu - self._shared_until))
+        elif client := self._client_of(now.call):
+            self._shares[client] += round(1000 * (now.cpu - self._shared_until))
         self._shared_until = now.cpu
+
+    def _client_of(self, call: Call | Present | None) -> bytes:
+        """The key of a running operation or timer. It is empty for any other call."""
+        if isinstance(call, Call):
+            return self._core.guard.timer_client if call.method == "tick" else b""
+        return b"" if call is None else call[1].client
 
     def _end_share(self, call: Call | Present | None) -> None:
         """STUCK-8: if the key of a new operation has used up its share, end the batch after that operation."""
         core, batch = self._core, self._shared_batch
-        if batch is None or call is None or isinstance(call, Call):
+        if batch is None or not (client := self._client_of(call)):
             return
-        client = call[1].client
         position = share_of(client)
         is_late = self._shares[client] >= 1000 * self._limit * stuck.limit_factor(core, *batch, position)
         if is_late and stuck.is_share_limited(core, *batch, client):

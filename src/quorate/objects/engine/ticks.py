@@ -45,12 +45,14 @@ def tick(service: ObjectsService, context: Context) -> None:
     if indexing.QUEUE in service.table:
         call_nested(_index_some, service, served, context)
     for index, (number, timer) in enumerate(timers.take_all_due(service.table, context.time, service.write)):
-        if context.state_format >= features.TIMER_POSITIONS and not service.positions.begin_timer(index):
+        if context.state_format >= features.TIMER_POSITIONS and not service.positions.begin_timer(index, timer.client):
             _suspend(service, served, number, timer, context)
             continue
         if service.table.call_log is not None:
             service.table.call_log.add(TIMER, b"", encode_plain((timer.kind, timer.name, timer.method)))
         call_nested(service.fire, served, number, timer, context._replace(client=timer.client))
+        if context.state_format >= features.SHARED_LIMIT and service.positions.ends_tick(context):
+            break
 
 
 def _index_some(service: ObjectsService, served: Served, context: Context) -> None:
