@@ -1,7 +1,10 @@
 """A check that the replicas repeat has no effects, refuses no valid code, and gives one verdict in every process."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
+from itertools import count
 
+import pydantic
 import pytest
 
 import quorate
@@ -59,3 +62,39 @@ def test_a_repeated_check_sees_the_objects_of_the_call_and_changes_none():
             call()
     assert replica.open(Stock, "a").summary() == (1, 1, 2)
     assert replica.service.table.get(b"\0random") == draws == 1
+
+
+@quorate.replicated
+class Adder:
+    total: int = 0
+
+    def add(self, amounts: list[pydantic.PositiveInt]) -> int:
+        return sum(amounts)
+
+    def first(self, amounts: Iterable[pydantic.PositiveInt]) -> int:
+        return next(amounts)
+
+    def add_rows(self, rows: list[list[pydantic.PositiveInt]]) -> int:
+        return sum(map(sum, rows))
+
+    def pass_on(self, low: int) -> list[int]:
+        forms = (low, 3), range(low, 4), (one for one in (low, 3))
+        return [*map(self.add, forms), self.first(amounts=iter([low, 3]))]
+
+    def pass_generator(self, low: int) -> int:
+        return quorate.open_object(Adder, "b").add(one for one in (3, low))
+
+    def pass_uncheckable(self, is_nested: bool) -> int:
+        return self.add_rows([iter([1])]) if is_nested else self.first(count(1))
+
+
+def test_only_the_constraints_judge_what_a_method_passes_on():
+    adder = replica_of(Adder).open(Adder, "a")
+    for _ in range(2):  # an object that exists takes the fast path
+        assert (adder.pass_on(1), adder.pass_generator(1)) == ([4, 6, 4, 1], 4)
+        for call in (adder.pass_on, adder.pass_generator):
+            with pytest.raises(pydantic.ValidationError, match="greater than 0"):
+                call(-1)
+    for is_nested in (False, True):
+        with pytest.raises(TypeError, match=r"cannot be checked.*list"):
+            adder.pass_uncheckable(is_nested)

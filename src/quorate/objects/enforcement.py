@@ -11,7 +11,7 @@ import msgspec
 
 from quorate.objects.classes import Kind
 from quorate.objects.containers.base import Contents
-from quorate.objects.inner_calls import Function, guard, guarded
+from quorate.objects.inner_calls import Function, guard, guarded, list_iterator
 from quorate.objects.methods import Method
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import with_default
@@ -111,16 +111,23 @@ class Enforcement:
             guarded.checks.clear()
 
     def check_call(
-        self, function: Function, arguments: tuple[Any, ...], named: dict[str, Any], *, is_opened: bool = False
+        self, function: Function, arguments: list[Any], named: dict[str, Any], *, is_opened: bool = False
     ) -> None:
         """Raise an error if a method passes an argument that violates a check. Records are checked only for an object
-        that *is_opened*: within an object, methods may pass each other one that is not finished."""
+        that *is_opened*: within an object, methods may pass each other one that is not finished. An iterator is
+        replaced, as checking uses it up."""
         if function not in self._passed:
             return
         method, checks = self._passed[function]
-        for name, value in (dict(zip(method.types, arguments, strict=False)) | named).items():
-            if (check := checks.get(name)) is not None and (is_opened or check.constraint) and not check.passes(value):
-                check.enforce_passed(value, with_records=is_opened)
+        given = dict(zip(method.types, arguments, strict=False))
+        for values in (given, named):
+            for name, value in values.items():
+                if (check := checks.get(name)) is not None and (is_opened or check.constraint):
+                    if (listed := list_iterator(value, method.title)) is not value:
+                        values[name] = iter(listed)
+                    if not check.passes(listed):
+                        check.enforce_passed(listed, with_records=is_opened)
+        arguments[: len(given)] = given.values()
 
     @property
     def checks_records(self) -> bool:

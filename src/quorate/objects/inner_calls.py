@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import wraps
+from itertools import islice
 from threading import local
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 Function = Callable[..., Any]
-CheckCall = Callable[[Function, tuple[Any, ...], dict[str, Any]], None]
+CheckCall = Callable[[Function, list[Any], dict[str, Any]], None]
 
+_ITEMS_MAX: Final = 1_000_000
 _originals: Final[WeakKeyDictionary[Function, Function]] = WeakKeyDictionary()
 
 
@@ -29,6 +31,22 @@ def unguarded(function: Function) -> Function:
     return _originals.get(function, function) if inspect.isfunction(function) else function
 
 
+def list_iterator(value: Any, title: str) -> Any:
+    """Return the items of an iterator, and any other argument as it is. Raises TypeError if a check would use it up."""
+    if type(value) in (int, str):
+        return value
+    if isinstance(value, Iterator) and len(value := list(islice(value, _ITEMS_MAX + 1))) > _ITEMS_MAX:
+        raise TypeError(f"an iterator of more than {_ITEMS_MAX:,} items for {title} cannot be checked: pass a list")
+    if _holds_iterator(value):
+        raise TypeError(f"an iterator inside an argument of {title} cannot be checked: make it a list")
+    return value
+
+
+def _holds_iterator(value: Any) -> bool:
+    items = value.values() if isinstance(value, dict) else value if isinstance(value, list | tuple) else ()
+    return isinstance(value, Iterator) or any(_holds_iterator(one) for one in items if type(one) not in (int, str))
+
+
 def guard(cls: type, name: str) -> None:
     """Let a method have its arguments checked. The setter of a property `x` has the name `x=`."""
     name = name.removesuffix("=")
@@ -41,7 +59,8 @@ def guard(cls: type, name: str) -> None:
     @wraps(function)
     def call(self: Any, /, *arguments: Any, **named: Any) -> Any:
         if (check := guarded.checks.get(id(self))) is not None:
-            check(function, arguments, named)
+            check(function, checked := list(arguments), named)
+            return function(self, *checked, **named)
         return function(self, *arguments, **named)
 
     _originals[call] = function

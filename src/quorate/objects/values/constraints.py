@@ -74,6 +74,13 @@ class Constraint:
                     return
             raise
 
+    def enforce_loosely(self, value: Any) -> None:
+        """Like `enforce`, but also accept what pydantic would convert, such as a tuple for a list."""
+        try:
+            self.validator.core.validate_python(value, by_name=True)
+        except _REFUSALS:
+            self.enforce(value)
+
     def enforce_change(self, new: Callable[[], Any], old: Callable[[], Any] | None) -> None:
         """Raise if the copy that *new* returns has a violation, unless it is no worse than the one from *old*."""
         try:
@@ -552,7 +559,7 @@ class Check:
         written = _encoded(lambda: value)
         if self.constraint is not None:
             with repeating():
-                self.constraint.enforce(value if written is None else self._checks.read(written))
+                self.constraint.enforce_loosely(value if written is None else self._checks.read(written))
         if with_records and written is not None:
             self._checks.enforce_changes(written, None)
 
