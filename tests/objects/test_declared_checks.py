@@ -351,6 +351,7 @@ class Connection:
 @quorate.replicated
 class Odd:
     link: Connection | None = None
+    last: Login | None = None
     when: Annotated[datetime, annotated_types.Timezone(...)] | None = None
 
     def count(self, numbers: Collection[PositiveInt]) -> None:
@@ -368,7 +369,15 @@ class Odd:
 
 def test_what_cannot_be_enforced_or_stored_is_named_and_refused():
     warnings = unsupported_annotations({cls.__name__: kind_of(cls) for cls in (Odd, Book, Account)})
-    places = ["Odd.link", "Odd.when", "Odd.count(numbers)", "Odd.log_in(login)", "Upload.source", "Upload.size"]
+    places = [
+        "Odd.link",
+        "Odd.last",
+        "Odd.when",
+        "Odd.count(numbers)",
+        "Odd.log_in(login)",
+        "Upload.source",
+        "Upload.size",
+    ]
     assert sorted(place for text in warnings for place in places if place in text) == sorted(places)
     assert len(warnings) == len(places)
     odd = (replica := replica_of(Odd)).open(Odd, "a")

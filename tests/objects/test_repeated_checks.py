@@ -1,8 +1,10 @@
 """A check that the replicas repeat has no effects, refuses no valid code, and gives one verdict in every process."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import InitVar, dataclass, field
+from datetime import date
 from itertools import count
+from typing import Annotated
 
 import pydantic
 import pytest
@@ -98,3 +100,112 @@ def test_only_the_constraints_judge_what_a_method_passes_on():
     for is_nested in (False, True):
         with pytest.raises(TypeError, match=r"cannot be checked.*list"):
             adder.pass_uncheckable(is_nested)
+
+
+def within_limit(count, info):
+    if count > info.context["limit"]:
+        raise ValueError("too many")
+    return count
+
+
+class Limited(pydantic.BaseModel):
+    count: Annotated[int, pydantic.Field(ge=0), pydantic.AfterValidator(within_limit)] = 0
+
+
+def known_code(code):
+    return {"de": "de", "fr": "fr"}[code]
+
+
+def short_code(code):
+    if len(code) > 2:
+        raise TypeError("too long")
+    return code
+
+
+class Coded(pydantic.BaseModel):
+    known: Annotated[str, pydantic.BeforeValidator(known_code)] = ""
+    short: Annotated[str, pydantic.BeforeValidator(short_code)] = ""
+    count: int = 0
+    day: Annotated[date | None, pydantic.BeforeValidator(lambda text: text and date.fromisoformat(text))] = None
+    size: Annotated[int, pydantic.BeforeValidator({"S": 1, "L": 2}.__getitem__)] = 0
+
+
+class CheckedInput(pydantic.BaseModel):
+    count: int
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def _check(cls, data):
+        if data["count"] < 0:
+            raise TypeError("negative")
+        return data
+
+
+@dataclass
+class CheckedAndParsed:
+    count: int
+    day: date | str
+
+    def __post_init__(self):
+        if self.count < 0:
+            raise TypeError("negative")
+        self.day = date.fromisoformat(self.day)
+
+
+@dataclass
+class Capped:
+    count: int
+    cap: InitVar[int | None] = 3
+
+    def __post_init__(self, cap):
+        if self.count < 0:
+            raise ValueError("negative")
+        if cap and self.count > cap:
+            raise ValueError("too many")
+
+
+def holder_of(make):
+    @quorate.replicated
+    class Holder:
+        record: type(make()) | None = None
+
+        def fill(self) -> None:
+            self.record = make()
+
+        def assign(self, name: str, value: object) -> None:
+            setattr(self.record, name, value)
+
+    (holder := replica_of(Holder).open(Holder, "a")).fill()
+    return holder
+
+
+def test_a_validator_that_needs_its_context_leaves_the_verdict_to_the_constraints():
+    holder = holder_of(lambda: Limited.model_validate({"count": 1}, context={"limit": 5}))
+    holder.assign("count", 2)
+    with pytest.raises(pydantic.ValidationError):
+        holder.assign("count", -1)
+
+
+@pytest.mark.parametrize(
+    ("make", "name", "valid", "invalid", "error"),
+    [
+        (Coded, "known", "fr", "xx", KeyError),
+        (lambda: Coded(known="de"), "known", "fr", "xx", KeyError),
+        (Coded, "short", "fr", "long", TypeError),
+        (lambda: CheckedInput(count=1), "count", 2, -1, TypeError),
+        (lambda: CheckedAndParsed(1, "2030-01-01"), "count", 2, -1, TypeError),
+        (lambda: Capped(1, 10), "count", 5, -1, ValueError),
+    ],
+)
+def test_a_refusal_counts_whatever_its_exception(make, name, valid, invalid, error):
+    holder = holder_of(make)
+    for _ in range(2):
+        with pytest.raises(error):
+            holder.assign(name, invalid)
+        holder.assign(name, valid)
+
+
+def test_a_parser_may_fail_on_a_value_in_its_final_form():
+    holder = holder_of(lambda: Coded(size="S"))
+    holder.assign("day", date(2030, 1, 1))
+    holder.assign("size", 2)

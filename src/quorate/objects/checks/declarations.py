@@ -30,10 +30,10 @@ def _problems(kind: Kind) -> Iterator[str]:
         for cls in (get_origin(one) or one for one in hints_within(hint)):
             if isinstance(cls, type) and (remedy := _remedy_for(cls, kind)):
                 yield f"a `{cls.__name__}` in {title} cannot be stored or sent: {remedy}"
-    for method in kind.methods.values():
-        for name, declared in method.types.items():
-            for reason in filter(None, map(why_unrepeatable, classes_of([declared]))):
-                yield f"{method.title}({name}) is not fully checked: {reason}"
+    places = {f"{method.title}({name})": one for method in kind.methods.values() for name, one in method.types.items()}
+    for title, declared in (places | {f"{kind.cls.__name__}.{name}": one for name, one in kind.types.items()}).items():
+        for reason in filter(None, map(why_unrepeatable, classes_of([declared]))):
+            yield f"{title} is not fully checked: {reason}"
 
 
 def _places(kind: Kind) -> Iterator[tuple[str, Any]]:

@@ -9,7 +9,7 @@ Of a record that was made, received or loaded, only what has changed since is ch
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache, cached_property, partial
 from importlib import import_module
@@ -26,7 +26,13 @@ from quorate.objects.values.annotations import (
     is_pydantic_class,
     is_pydantic_type,
 )
-from quorate.objects.values.changed_fields import OF_ANOTHER_FORM, ChangedFields
+from quorate.objects.values.changed_fields import (
+    OF_ANOTHER_FORM,
+    ChangedFields,
+    is_accidental,
+    origin_of,
+    run_without_init_variables,
+)
 from quorate.objects.values.hints import ANY, VARIABLE, Record, Scalar, Type, record_of
 from quorate.objects.values.instances import EXTRA, FIELDS_SET, Layout, generic_origin_of, layout_of
 from quorate.objects.values.judged import (
@@ -40,7 +46,7 @@ from quorate.objects.values.judged import (
     state_of,
     values_of,
 )
-from quorate.objects.values.records import has_init_variables, input_names, is_model, is_root_model, post_init_of
+from quorate.objects.values.records import init_variables_of, input_names, is_model, is_root_model, post_init_of
 from quorate.objects.values.scopes import Scope
 from quorate.objects.values.validation import fails_on_its_own
 from quorate.objects.values.validators import Limit, Validator, checks_more_than_types
@@ -86,11 +92,8 @@ class Constraint:
         try:
             self.enforce(new())
         except _REFUSALS:
-            if old is None or not is_no_worse(*(partial(self._enforce_on, one) for one in (new, old))):
+            if old is None or not is_no_worse(self.enforce, new, old):
                 raise
-
-    def _enforce_on(self, make: Callable[[], Any], dropped: frozenset[Limit]) -> None:
-        self.enforce(make(), dropped)
 
     def quick_test(self) -> _Test:
         """Return a test that runs no code of the user's. It may fail for a value that `enforce` accepts."""
@@ -191,13 +194,21 @@ class _RecordCheck:
             old = change.replaced and partial(_field_of, change.replaced, name)
             self.fields[name].enforce_change(partial(_field_of, make, name), old)
         if self._validator is not None and (names := change.fields - defaults.difference(are_set)):
+            doubts: list[Exception] = []
+            former: list[Exception] = []
             try:
-                self._validate_fields(lambda: made, names)
+                self._validate_fields(names, doubts, made)
             except ValueError:
-                replaced = change.replaced
-                runs = (partial(self._validate_fields, one, names) for one in (make, replaced) if one is not None)
-                if replaced is None or not is_no_worse(*runs):
+                run = partial(self._validate_fields, names, [])
+                if change.replaced is None or not is_no_worse(run, make, change.replaced):
                     raise
+            if doubts and change.nearest is not None:
+                old_values = values_of(nearest := change.nearest())
+                with suppress(*_REFUSALS):  # no validator has accepted a default
+                    parsed = [name for name in names if not self._is_default(name, old_values.get(name))]
+                    self._validate_fields(parsed, former, nearest)
+            for error in (error for error in doubts if origin_of(error) not in map(origin_of, former)):
+                raise error
         if not change.is_known_whole:
             self._run_steps(make, change)
 
@@ -207,9 +218,9 @@ class _RecordCheck:
         return ChangedFields(self._validator)
 
     def _validate_fields(
-        self, make: Callable[[], Any], names: frozenset[str], dropped: frozenset[Limit] = frozenset()
+        self, names: Collection[str], doubts: list[Exception], made: Any, dropped: frozenset[Limit] = frozenset()
     ) -> None:
-        made, validator = make(), self._validator
+        validator = self._validator
         assert validator is not None
 
         def check(name: str, value: Any, validate: Callable[[Any], Any]) -> None:
@@ -222,7 +233,7 @@ class _RecordCheck:
                         return
                 raise
 
-        self._changed_fields.validate(values_of(made), check, dropped)
+        self._changed_fields.validate(values_of(made), check, dropped, doubts)
 
     def _run_steps(self, make: Callable[[], Any], change: _Change) -> None:
         """Run the code that judges a whole record. Where it parses, it fails on a judged record too."""
@@ -230,6 +241,8 @@ class _RecordCheck:
             excused = () if field.name in change.fields else (Exception,)
             _run_step(partial(_validate_attribute, field), make, change.nearest, excused)
         if why_unrepeatable(self._layout.cls):
+            if self._post_init is not None:
+                _run_step(partial(run_without_init_variables, self._post_init), make, change.nearest, (Exception,))
             return
         steps = () if self._validator is None else self._changed_fields.steps
         for step in filter(None, (self._post_init, *steps)):
@@ -248,9 +261,9 @@ class _RecordCheck:
             self._validate(validator, made)
         except MemoryError:
             raise
-        except OF_ANOTHER_FORM:
-            return {}
         except Exception as error:  # noqa: BLE001 - the caller raises it if it is new
+            if isinstance(error, OF_ANOTHER_FORM):
+                return {} if is_accidental(error) else {origin_of(error): error}
             checked = {*changed, *(self._aliases.get(name) for name in changed)}
             errors = [(one["type"], one["loc"]) for one in errors_in(error)] or [(type(error), ())]
             return {(kind, place): error for kind, place in errors if not place or place[0] not in checked}
@@ -343,7 +356,7 @@ def _run_step(
             try:
                 step(nearest())
             except excused as former:
-                if type(former) is type(error):
+                if origin_of(former) == origin_of(error) or (type(former) is type(error) and is_accidental(error)):
                     return
         raise
 
@@ -352,12 +365,12 @@ _check_of: Final[Callable[[Layout], _RecordCheck]] = cache(_RecordCheck)
 
 
 def why_unrepeatable(cls: type) -> str:
-    """Why replicas cannot repeat the checks of a record that a Python client has made, or ""."""
-    if not has_init_variables(cls) or not (post_init_of(cls) or is_pydantic_class(cls)):
+    """Why replicas cannot repeat the checks of a record that has arrived or changed, or ""."""
+    if not init_variables_of(cls) or not (post_init_of(cls) or is_pydantic_class(cls)):
         return ""
     return (
         f"replicas cannot repeat the `__post_init__` or the validators of a {cls.__name__}, as its `InitVar` does not "
-        "travel, and check only its annotations: make that a field, or let the method make the record"
+        "travel: make that a field, or let a class method take it"
     )
 
 

@@ -27,7 +27,7 @@ from quorate.objects.values.records import (
     allows_extras,
     class_variables_of,
     fields_of,
-    has_init_variables,
+    init_variables_of,
     is_constant,
     is_frozen,
     is_model,
@@ -361,7 +361,7 @@ class Layout:
         cls = self.cls
         if is_model(cls):  # `FutureDatetime` and its like read the clock in compiled code
             return None if "'now_op'" in repr(cls.__pydantic_core_schema__) else _validate_model
-        return None if has_init_variables(cls) else post_init_of(cls)
+        return None if init_variables_of(cls) else post_init_of(cls)
 
 
 def _layout_of(cls: type[Any]) -> Layout | None:

@@ -38,9 +38,10 @@ def is_typed_dict(cls: type[Any]) -> bool:
     return issubclass(cls, dict) and hasattr(cls, "__required_keys__")
 
 
-def has_init_variables(cls: type[Any]) -> bool:
-    """Whether a dataclass's constructor takes values that its instances do not keep."""
-    return any(one._field_type.name == "_FIELD_INITVAR" for one in getattr(cls, "__dataclass_fields__", {}).values())
+def init_variables_of(cls: type[Any]) -> list[str]:
+    """The parameters of a dataclass's constructor that its instances do not keep."""
+    fields = getattr(cls, "__dataclass_fields__", {})
+    return [name for name, one in fields.items() if one._field_type.name == "_FIELD_INITVAR"]
 
 
 def post_init_of(cls: type[Any]) -> Callable[[Any], object] | None:

@@ -14,7 +14,7 @@ from typing import Annotated, Any, Final, Union, get_args, get_origin
 
 from quorate.objects.surroundings import current_surroundings
 from quorate.objects.values.annotations import declares_check, hints_within, is_pydantic_class, notes_of
-from quorate.objects.values.records import has_init_variables
+from quorate.objects.values.records import init_variables_of
 
 Schema = dict[str, Any]
 
@@ -101,7 +101,7 @@ class Validator:
         if node["type"] not in ("model", "dataclass"):
             return with_agreed_time(node)
         cls, is_told_more = node["cls"], is_pydantic_class(self.hint) or "generic_origin" in node
-        is_plain = not (cls is self.hint or is_pydantic_class(cls) or has_init_variables(cls))
+        is_plain = not (cls is self.hint or is_pydantic_class(cls) or init_variables_of(cls))
         if self._revalidates and is_plain and is_told_more:
             return node | {"revalidate_instances": "always", "post_init": False}
         return node | {"revalidate_instances": "never"}  # an instance is checked by itself

@@ -14,7 +14,7 @@ from quorate.objects.values.validators import Limit, limits_in
 _LOWER: Final = frozenset({"gt", "ge", "min_length"})
 _UPPER: Final = frozenset({"lt", "le", "max_length"})
 
-Run = Callable[[frozenset[Limit]], object]
+Run = Callable[[Any, frozenset[Limit]], object]
 """Validates a value without some limits."""
 
 
@@ -32,11 +32,11 @@ def errors_in(error: BaseException) -> list[dict[str, Any]]:
     return error.errors() if is_pydantics else []  # type: ignore[attr-defined]
 
 
-def is_no_worse(new: Run, old: Run) -> bool:
+def is_no_worse(run: Run, new: Callable[[], Any], old: Callable[[], Any]) -> bool:
     """Whether each violation has an old one of its own, with the same value or one that is further from its limit."""
     sizes: dict[_Violation, Any] = {}
     with suppress(TypeError, ValueError, AttributeError, ArithmeticError):  # what cannot be compared counts as worse
-        present, former = _violations(new, sizes), _violations(old, sizes)
+        present, former = _violations(run, new, sizes), _violations(run, old, sizes)
         added, gone = _by_limit(present - former, sizes), _by_limit(former - present, sizes)
         return all(
             _are_nearer(limits, added[kind, place, limits], gone[kind, place, limits]) for kind, place, limits in added
@@ -44,13 +44,13 @@ def is_no_worse(new: Run, old: Run) -> bool:
     return False
 
 
-def _violations(run: Run, sizes: dict[_Violation, Any]) -> Counter[_Violation]:
+def _violations(run: Run, make: Callable[[], Any], sizes: dict[_Violation, Any]) -> Counter[_Violation]:
     """Pydantic does not look at the items of a list that is too long, so it is asked again without broken limits."""
     found: Counter[_Violation] = Counter()
     dropped: frozenset[Limit] = frozenset()
     while True:
         try:
-            run(dropped)
+            run(make(), dropped)
         except ValueError as error:
             if not (errors := errors_in(error)):
                 raise
