@@ -11,6 +11,7 @@ import pytest
 
 import quorate
 from objects.test_declared_checks import replica_of
+from quorate.objects.values.judged import watch_constructor
 
 
 @quorate.replicated
@@ -209,3 +210,27 @@ def test_a_parser_may_fail_on_a_value_in_its_final_form():
     holder = holder_of(lambda: Coded(size="S"))
     holder.assign("day", date(2030, 1, 1))
     holder.assign("size", 2)
+
+
+def test_a_watched_hook_hides_no_override():
+    @dataclass
+    class Base:
+        count: int
+
+        def __post_init__(self):
+            pass
+
+    class Positive(Base):
+        def __post_init__(self):
+            assert self.count > 0
+
+    class Plain(Base):
+        pass
+
+    class Both(Plain, Positive):
+        pass
+
+    for cls in (Plain, Both):
+        watch_constructor(cls, True)
+    with pytest.raises(AssertionError):
+        Both(0)

@@ -155,7 +155,9 @@ def watch_constructor(cls: Any, is_own: bool) -> None:
         replace_validator(cls, with_agreed_time)
     names = ["model_post_init"] if getattr(cls, "__pydantic_post_init__", None) else []
     for name in (name for name in (*names, "__post_init__", "__attrs_post_init__") if hasattr(cls, name)):
-        setattr(cls, name, _watched_hook(getattr(cls, name), name))
+        owner = next(base for base in cls.__mro__ if name in vars(base))  # in a subclass it would hide an override
+        if (hook := getattr(owner, name)) is unwatched(hook):
+            setattr(owner, name, _watched_hook(hook, name))
 
 
 def _runs_code(node: Schema) -> bool:
