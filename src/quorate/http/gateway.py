@@ -177,16 +177,18 @@ class Gateway:
                 yield f"data: {json.dumps(await self._body_of(answer))}\n\n"
                 watch = asyncio.create_task(self._client.next_answer(operation, answer))
                 try:
-                    either: list[asyncio.Future[Any]] = [watch, ended]
-                    while not (await asyncio.wait(either, timeout=_HEARTBEAT_SECONDS, return_when="FIRST_COMPLETED"))[
-                        0
-                    ]:
+                    while not await _is_any_done(watch, ended, within=_HEARTBEAT_SECONDS):
                         yield ":\n\n"
                     answer = watch.result() if watch.done() else answer
                 finally:
                     watch.cancel()
         except (Problem, RequestFailed) as error:
             yield f"event: problem\ndata: {json.dumps(self._count(error).body)}\n\n"
+
+
+async def _is_any_done(*futures: asyncio.Future[Any], within: float) -> bool:
+    done, _ = await asyncio.wait(futures, timeout=within, return_when=asyncio.FIRST_COMPLETED)
+    return bool(done)
 
 
 def _response(body: dict[str, Any]) -> Response:
