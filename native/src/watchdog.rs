@@ -43,8 +43,9 @@ impl Watchdog {
         let (command, environment, (sender, stopped)) = (strings(command)?, strings(environment)?, channel());
         observe_stop_signals();
         std::thread::Builder::new().name("watchdog".into()).spawn(move || {
-            let (arguments, variables) = (pointers(&command), pointers(&environment)); // memory may run out later
-                                                                                       // SAFETY: the array is not resized while the buffer lives, and has these places.
+            // Memory may run out later.
+            let (arguments, variables) = (pointers(&command), pointers(&environment));
+            // SAFETY: the array is not resized while the buffer lives, and has these places.
             let cell = |place| unsafe { cells.buf_ptr().cast::<i64>().add(place).read_volatile() };
             let (mut seen, mut since) = (None, 0);
             while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
