@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable, Iterator
 from functools import wraps
 from itertools import islice
 from threading import local
 from typing import Any, Final
-from weakref import WeakKeyDictionary
+
+from quorate.objects.values.records import originals
 
 Function = Callable[..., Any]
 CheckCall = Callable[[Function, list[Any], dict[str, Any]], None]
 
 _ITEMS_MAX: Final = 1_000_000
-_originals: Final[WeakKeyDictionary[Function, Function]] = WeakKeyDictionary()
 
 
 class _Running(local):
@@ -24,11 +23,6 @@ class _Running(local):
 
 guarded: Final = _Running()
 """The `checks` of the running call's objects, by id. Any other instance of their classes is plain Python."""
-
-
-def unguarded(function: Function) -> Function:
-    """The function as its class has declared it."""
-    return _originals.get(function, function) if inspect.isfunction(function) else function
 
 
 def list_iterator(value: Any, title: str) -> Any:
@@ -53,7 +47,7 @@ def guard(cls: type, name: str) -> None:
     owner = next(base for base in cls.__mro__ if name in vars(base))  # in a subclass it would hide a mixin's override
     member = vars(owner)[name]
     function = member.fset if isinstance(member, property) else member
-    if function is None or function in _originals:
+    if function is None or function in originals:
         return
 
     @wraps(function)
@@ -63,5 +57,5 @@ def guard(cls: type, name: str) -> None:
             return function(self, *checked, **named)
         return function(self, *arguments, **named)
 
-    _originals[call] = function
+    originals[call] = function
     setattr(owner, name, member.setter(call) if isinstance(member, property) else call)

@@ -14,11 +14,11 @@ import msgspec
 from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.objects import calls
-from quorate.objects.inner_calls import unguarded
 from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import with_default
 from quorate.objects.values.hints import ANY, Given, Misfit, Strictly, Type, type_of
+from quorate.objects.values.records import as_declared
 from quorate.objects.values.scopes import Scope
 
 READS: Final = "__quorate_reads__"
@@ -54,7 +54,7 @@ class Method:
         self.owner: Final = owner
         self.name: Final = name
         self.title: Final = f"{owner.__name__}.{name}"
-        function = unguarded(function)
+        function = as_declared(function)
         self.function: Final = function
         self.only_reads: Final[bool] = getattr(function, READS, only_reads)
         self.is_async: Final = inspect.iscoroutinefunction(function)

@@ -13,15 +13,13 @@ from importlib import import_module
 from itertools import islice
 from random import Random
 from threading import local
-from types import FunctionType
 from typing import Any, Final, NamedTuple
-from weakref import WeakSet
 
 from quorate.objects.surroundings import dry_run
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import is_pydantic_class
 from quorate.objects.values.instances import EXTRA, layout_of
-from quorate.objects.values.records import is_model
+from quorate.objects.values.records import as_declared, is_model, originals
 from quorate.objects.values.validators import Schema, fields_in, own_nodes, replace_validator, with_agreed_time
 
 State = dict[str, bytes]
@@ -30,7 +28,6 @@ CONTENTS: Final = "[...]"
 """The name under which the items of a subclass of `list` and its like count as a field."""
 _CANDIDATES_MAX: Final = 8
 """How many earlier states are compared to find the one from which a record was changed."""
-_watching: Final[WeakSet[Callable[..., Any]]] = WeakSet()
 
 
 def values_of(record: Any) -> dict[str, Any]:
@@ -156,7 +153,7 @@ def watch_constructor(cls: Any, is_own: bool) -> None:
     names = ["model_post_init"] if getattr(cls, "__pydantic_post_init__", None) else []
     for name in (name for name in (*names, "__post_init__", "__attrs_post_init__") if hasattr(cls, name)):
         owner = next(base for base in cls.__mro__ if name in vars(base))  # in a subclass it would hide an override
-        if (hook := getattr(owner, name)) is unwatched(hook):
+        if (hook := getattr(owner, name)) is as_declared(hook):
             setattr(owner, name, _watched_hook(hook, name))
 
 
@@ -226,15 +223,8 @@ def _watched_hook(hook: Callable[..., Any], name: str = "") -> Callable[..., Any
         finish()
         return result
 
-    _watching.add(run)
+    originals[run] = hook
     return run
-
-
-def unwatched(member: Any) -> Any:
-    """A member of a class as it was declared."""
-    while isinstance(member, FunctionType) and member in _watching:
-        member = vars(member)["__wrapped__"]
-    return member
 
 
 def _watched_wrapper(validator: Callable[..., Any]) -> Callable[..., Any]:

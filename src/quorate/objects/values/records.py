@@ -8,9 +8,18 @@ import sys
 from collections.abc import Callable
 from copy import deepcopy
 from functools import partial
-from typing import Annotated, Any, get_type_hints
+from typing import Annotated, Any, Final, get_type_hints
+from weakref import WeakKeyDictionary
 
 import msgspec
+
+originals: Final[WeakKeyDictionary[Callable[..., Any], Callable[..., Any]]] = WeakKeyDictionary()
+"""The function behind each wrapper that the checks have put into a class."""
+
+
+def as_declared(member: Any) -> Any:
+    """A member of a class without such a wrapper."""
+    return originals.get(member, member) if inspect.isfunction(member) else member
 
 
 def is_model(cls: type[Any]) -> bool:

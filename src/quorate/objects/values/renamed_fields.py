@@ -10,7 +10,7 @@ from functools import cache
 from typing import Final
 
 from quorate.objects.values.instances import EXTRA, FIELDS_SET, PRIVATE, Layout, Parts
-from quorate.objects.values.records import is_model, namespace_of
+from quorate.objects.values.records import as_declared, is_model, namespace_of
 from quorate.objects.values.scopes import Scope
 
 
@@ -44,8 +44,6 @@ class LostFields(Scope):
 @cache
 def _names_in_methods(layout: Layout) -> frozenset[str]:
     """Return the names that the class's methods use: `__post_init__` may set an attribute that is not a field."""
-    from quorate.objects.values.judged import unwatched  # it needs the codec, which needs this module
-
-    members = (unwatched(member) for base in layout.cls.__mro__ for member in namespace_of(base).values())
+    members = (as_declared(member) for base in layout.cls.__mro__ for member in namespace_of(base).values())
     codes = [code for member in members if (code := getattr(member, "__code__", None)) is not None]
     return frozenset(name for code in codes for name in (*code.co_names, *code.co_consts) if type(name) is str)
