@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import InitVar, dataclass, field
 from datetime import date
+from functools import cache
 from itertools import count
 from typing import Annotated
 
@@ -10,6 +11,7 @@ import pydantic
 import pytest
 
 import quorate
+from objects.test_checks_of_changes import Hashed
 from objects.test_declared_checks import replica_of
 from quorate.objects.values.judged import watch_constructor
 
@@ -234,3 +236,30 @@ def test_a_watched_hook_hides_no_override():
         watch_constructor(cls, True)
     with pytest.raises(AssertionError):
         Both(0)
+
+
+@cache
+def cached_account():
+    return Hashed(password="secret")
+
+
+class Accounts:
+    @staticmethod
+    @cache
+    def guest():
+        return Hashed(password="guest")
+
+
+@pytest.mark.parametrize("make", [cached_account, Accounts.guest])
+def test_a_cached_record_gets_one_verdict_in_a_cold_and_in_a_warm_process(make):
+    @quorate.replicated
+    class Holder:
+        record: Hashed | None = None
+
+        def fill(self) -> None:
+            self.record = make().model_copy()
+
+    make.cache_clear()
+    for _ in range(2):
+        with pytest.raises(pydantic.ValidationError, match="at most 30"):
+            replica_of(Holder).open(Holder, "a").fill()

@@ -5,11 +5,12 @@ Records are known by their contents, since the codecs and `copy` make instances 
 
 from __future__ import annotations
 
+import sys
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cache, partial, wraps
-from importlib import import_module
+from importlib import _bootstrap, import_module
 from itertools import islice
 from random import Random
 from threading import local
@@ -192,8 +193,23 @@ def _followed_by(function: Callable[[Any], Any], schema: Schema) -> Any:
     return import_module("pydantic_core").core_schema.no_info_after_validator_function(function, schema)
 
 
+def _noting() -> Judged | None:
+    """Who notes what a constructor accepts. Nobody does inside a cached function or an import, which a process that has
+    been running for longer would skip."""
+    frame = None if running.judged is None else sys._getframe().f_back
+    while frame is not None and frame.f_globals.get("__name__") != "quorate.objects.execution":
+        first, *others = frame.f_code.co_qualname.split(".")
+        function = frame.f_globals.get(first)
+        for name in others:
+            function = getattr(function, name, None)
+        if frame.f_globals is vars(_bootstrap) or hasattr(function, "cache_clear"):
+            return None
+        frame = frame.f_back
+    return running.judged
+
+
 def _note_field(cls: type, name: str, value: Any) -> Any:
-    if (judged := running.judged) is not None:
+    if (judged := _noting()) is not None:
         judged.accepted.add_fields(cls, state_of({name: value}))
     return value
 
@@ -203,7 +219,7 @@ def _note_default(note: Callable[[Any], Any], make: Callable[..., Any], *data: A
 
 
 def _note_input(cls: Any, made: Any) -> Any:
-    if (judged := running.judged) is not None:
+    if (judged := _noting()) is not None:
         is_root = getattr(cls, "__pydantic_root_model__", False)
         values = {"root": made} if is_root else _with_extras(cls, made[0], is_model(cls) and made[1])
         judged.accepted.add_whole(cls, state_of(values))
@@ -215,7 +231,7 @@ def _watched_hook(hook: Callable[..., Any], name: str = "") -> Callable[..., Any
 
     @wraps(hook)
     def run(record: Any, *arguments: Any, **named: Any) -> Any:
-        judged, cls = running.judged, type(record)
+        judged, cls = _noting(), type(record)
         if judged is None or layout_of(cls) is None or (name and getattr(cls, name, None) is not run):  # by `super`
             return hook(record, *arguments, **named)
         finish = _begin_step(judged.accepted, record, is_first=bool(name) and not is_model(cls))
@@ -236,7 +252,7 @@ def _watched_wrapper(validator: Callable[..., Any]) -> Callable[..., Any]:
 
         def handle(*arguments: Any, **named: Any) -> Any:
             record = handler(*arguments, **named)
-            if (judged := running.judged) is not None and layout_of(type(record)) is not None:
+            if (judged := _noting()) is not None and layout_of(type(record)) is not None:
                 steps.append(_begin_step(judged.accepted, record))
             return record
 
