@@ -1,5 +1,7 @@
 """A check that the replicas repeat has no effects, refuses no valid code, and gives one verdict in every process."""
 
+import subprocess
+import sys
 from collections.abc import Iterable
 from dataclasses import InitVar, dataclass, field
 from datetime import date
@@ -11,7 +13,6 @@ import pydantic
 import pytest
 
 import quorate
-from objects.test_checks_of_changes import Hashed
 from objects.test_declared_checks import replica_of
 from quorate.objects.values.judged import watch_constructor
 
@@ -238,6 +239,10 @@ def test_a_watched_hook_hides_no_override():
         Both(0)
 
 
+class Hashed(pydantic.BaseModel):
+    password: Annotated[str, pydantic.Field(max_length=30), pydantic.AfterValidator(lambda text: text * 10)]
+
+
 @cache
 def cached_account():
     return Hashed(password="secret")
@@ -263,3 +268,33 @@ def test_a_cached_record_gets_one_verdict_in_a_cold_and_in_a_warm_process(make):
     for _ in range(2):
         with pytest.raises(pydantic.ValidationError, match="at most 30"):
             replica_of(Holder).open(Holder, "a").fill()
+
+
+SCRIPT = """
+import pydantic, quorate
+from quorate.testing import LocalCluster
+
+class Limited(pydantic.BaseModel):
+    count: int
+    def model_post_init(self, context):
+        assert self.count <= context["limit"]
+
+    @pydantic.field_validator("count")
+    @classmethod
+    def _double(cls, count):
+        assert count == 1
+        return 2
+
+@quorate.replicated
+class Holder:
+    record: Limited | None = None
+    def fill(self) -> None:
+        self.record = Limited.model_validate({"count": 1}, context={"limit": 5})
+
+LocalCluster().open(Holder, "a").fill()
+"""
+
+
+def test_the_classes_of_a_script_are_the_users_own(tmp_path):
+    (path := tmp_path / "script.py").write_text(SCRIPT)
+    assert subprocess.run([sys.executable, path], capture_output=True, check=False).stderr == b""

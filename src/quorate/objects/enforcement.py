@@ -17,6 +17,7 @@ from quorate.objects.values import codec
 from quorate.objects.values.annotations import with_default
 from quorate.objects.values.constraints import Check, Checks
 from quorate.objects.values.hints import ANY, classes_of
+from quorate.objects.values.instances import module_of
 from quorate.objects.values.judged import Judged, repeating, running, watch_constructor
 from quorate.objects.values.pydantic_json import json_validator
 from quorate.objects.values.scopes import Scope
@@ -75,7 +76,7 @@ class Enforcement:
         self._parameters: Final[dict[object, dict[str, Check]]] = {}
         self._in_json: Final[dict[object, dict[str, Validator | None]]] = {}
         for cls in kind.classes:
-            watch_constructor(cls, cls.__module__.partition(".")[0] in own_packages)
+            watch_constructor(cls, module_of(cls).partition(".")[0] in own_packages)
         methods = () if kind.is_built_in else kind.methods.values()
         self._passed: Final = {one.function: (one, checks) for one in methods if (checks := self._checks_within(one))}
         for name in (name for name, method in kind.methods.items() if method.function in self._passed):
