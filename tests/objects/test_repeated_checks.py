@@ -13,7 +13,7 @@ import pydantic
 import pytest
 
 import quorate
-from objects.test_declared_checks import replica_of
+from objects.test_declared_checks import TOMORROW, YESTERDAY, replica_of
 from quorate.objects.values.judged import watch_constructor
 
 
@@ -298,3 +298,39 @@ LocalCluster().open(Holder, "a").fill()
 def test_the_classes_of_a_script_are_the_users_own(tmp_path):
     (path := tmp_path / "script.py").write_text(SCRIPT)
     assert subprocess.run([sys.executable, path], capture_output=True, check=False).stderr == b""
+
+
+DUE = pydantic.TypeAdapter(list[pydantic.FutureDate])
+
+
+@pydantic.validate_call
+def born_on(day: pydantic.PastDate) -> date:
+    return day
+
+
+@quorate.replicated
+class Calendar:
+    def adapt(self, day: date) -> None:
+        DUE.validate_python([day])
+
+    def adapt_anew(self, day: date) -> None:
+        pydantic.TypeAdapter(pydantic.FutureDate).validate_json(f'"{day}"')
+
+    def call(self, day: date) -> None:
+        born_on(day)
+
+
+def test_adapters_and_validated_calls_see_the_agreed_time():
+    calendar = replica_of(Calendar).open(Calendar, "a")
+    for method, valid, invalid in [
+        (calendar.adapt, TOMORROW, YESTERDAY),
+        (calendar.adapt_anew, TOMORROW, YESTERDAY),
+        (calendar.call, YESTERDAY, TOMORROW),
+    ]:
+        method(valid)
+        with pytest.raises(pydantic.ValidationError, match="Date should be"):
+            method(invalid)
+    assert DUE.validate_python([YESTERDAY]) == [YESTERDAY]
+    old = (replica := replica_of(Calendar, activated_in=5)).open(Calendar, "a")
+    replica.state_format = 5
+    old.adapt(YESTERDAY)

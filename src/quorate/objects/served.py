@@ -23,6 +23,7 @@ from quorate.objects.values import codec
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.renamed_fields import LostFields
 from quorate.objects.values.scopes import MarkingScope, Renamed, Scope
+from quorate.objects.values.validators import agree_on_time_in_adapters
 
 
 def _packages_of(kinds: Mapping[str, Kind]) -> frozenset[str]:
@@ -50,6 +51,7 @@ class Served:
         self._marking: Final = MarkingScope(homes=catalogue.homes, renamed=catalogue.renamed)
         exact = self._scope_of(kinds, is_exact=True)
         is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
+        agree_on_time_in_adapters()
         self.own_packages: Final = _packages_of(kinds)
         self.classes: Final[dict[str, StoredClass]] = {}
         """The classes by storage name."""

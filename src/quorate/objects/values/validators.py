@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import sys
 import warnings
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import date, datetime
-from functools import cached_property, partial
+from functools import cached_property, lru_cache, partial
 from importlib import import_module
 from types import GenericAlias, UnionType
 from typing import Annotated, Any, Final, Union, get_args, get_origin
 
-from quorate.objects.surroundings import current_surroundings
+from quorate import features
+from quorate.objects.surroundings import current_surroundings, has_feature
 from quorate.objects.values.annotations import declares_check, hints_within, is_pydantic_class, notes_of
 from quorate.objects.values.records import init_variables_of
 
@@ -33,6 +35,10 @@ _UNENFORCEABLE: Final = {
     **dict.fromkeys(("PathType", "ImportString"), "it depends on the files of each machine: check that in the client"),
     "Timezone": "pydantic ignores `Timezone`: use `AwareDatetime` or `NaiveDatetime`",
 }
+_KEEP_VALIDATORS: Final = (
+    ("pydantic.type_adapter", "TypeAdapter", "validator"),
+    ("pydantic._internal._validate_call", "ValidateCallWrapper", "__pydantic_validator__"),
+)
 _NO_SCHEMAS: Final = frozenset({"default", "metadata", "expected", "members", "config", "serialization"})
 _OF_TYPES: Final = frozenset({
     *("type", "ref", "schema", "schema_ref", "definitions", "cls", "generic_origin", "fields", "computed_fields"),
@@ -259,6 +265,44 @@ def _compare_with_now(kind: str, tense: str, value: date) -> date:
     if not (value > present if tense == "future" else value < present):
         raise import_module("pydantic_core").PydanticKnownError(f"{kind}_{tense}")
     return value
+
+
+class _AgreedValidator:
+    """Replaces the attribute in which pydantic keeps a validator. Inside a method, that compares with the agreed time.
+
+    The choice is made at each use, so it does not matter when or where the validator was built.
+    """
+
+    def __init__(self, name: str, slot: Any) -> None:
+        self._name, self._slot = name, slot
+
+    def __set__(self, holder: Any, validator: Any) -> None:
+        self._slot.__set__(holder, validator) if self._slot else vars(holder).update({self._name: validator})
+
+    def __get__(self, holder: Any, _: type) -> Any:
+        if holder is None:
+            return self
+        validator = self._slot.__get__(holder) if self._slot else vars(holder)[self._name]
+        is_agreed = current_surroundings() is not None and has_feature(features.DECLARED_CHECKS)
+        return _agreed_variant(validator) if is_agreed else validator
+
+
+@lru_cache(maxsize=1024)
+def _agreed_variant(validator: Any) -> Any:
+    core = getattr(validator, "_schema_validator", validator)  # a plugin wraps it
+    if not isinstance(core, import_module("pydantic_core").SchemaValidator):  # it is not built yet
+        return validator
+    schema, config, *_ = core.__reduce__()[1]
+    has_clock = any("now_op" in node for node in nodes_of(schema))
+    return build(rewritten(schema, with_agreed_time), config) if has_clock else validator
+
+
+def agree_on_time_in_adapters() -> None:
+    """Let `TypeAdapter` and `validate_call` compare with the agreed time, if pydantic is in use."""
+    for module, cls, name in _KEEP_VALIDATORS if "pydantic" in sys.modules else ():
+        holder = getattr(import_module(module), cls)
+        if not isinstance(slot := vars(holder).get(name), _AgreedValidator):
+            setattr(holder, name, _AgreedValidator(name, slot))
 
 
 def own_nodes(cls: Any) -> list[Schema]:
