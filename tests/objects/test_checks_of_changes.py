@@ -527,3 +527,18 @@ def test_an_old_violation_of_one_record_excuses_none_in_another(bank_of):
     bank.switch(body, head("pydantic.NonNegativeInt"))
     with pytest.raises(pydantic.ValidationError):
         bank["a"].do("self.items['new'].stock = self.items['old'].stock")
+
+
+@pytest.mark.parametrize("place", ["self.counts", "self.shelf.counts"])
+def test_an_old_violation_stays_with_its_key(bank_of, place):
+    def head(hint):
+        shelf = "class Shelf(pydantic.BaseModel):\n    counts: dict[int, list[Amount]] = {{}}\n@quorate.replicated"
+        return HEAD.replace("@quorate.replicated", shelf).format(hint)
+
+    body = "counts: dict[int, list[Amount]] = {}\nshelf: Shelf = Shelf()\ndef do(self, code: str): exec(code)"
+    bank = bank_of(body, head("int"))
+    bank["a"].do(f"{place} = {{0: [-1], 1: [1]}}")
+    bank.switch(body, head("pydantic.NonNegativeInt"))
+    bank["a"].do(f"{place} = {{1: [2], 0: [5, -1]}}")
+    with pytest.raises(pydantic.ValidationError):
+        bank["a"].do(f"{place} = {{0: [1], 1: [-1]}}")

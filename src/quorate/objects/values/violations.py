@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
@@ -54,14 +54,28 @@ def _violations(run: Run, make: Callable[[], Any], sizes: dict[_Violation, Any])
         except ValueError as error:
             if not (errors := errors_in(error)):
                 raise
-            found |= Counter(_violation(one, sizes) for one in errors)
+            whole = make()
+            found |= Counter(_violation(one, whole, sizes) for one in errors)
         if dropped == (dropped := dropped.union(*(one.limits for one in found))):
             return found
 
 
-def _violation(error: dict[str, Any], sizes: dict[_Violation, Any]) -> _Violation:
+def _without_indexes(place: tuple[Any, ...], value: Any) -> Iterator[Any]:
+    """Follow an error's location into the value, as only that tells an index from a key."""
+    for step in place:
+        if isinstance(value, Mapping):
+            value = value.get(step, value)
+        elif type(step) is int:
+            value = value[step] if isinstance(value, Sequence) and step < len(value) else None
+            continue
+        else:
+            value = getattr(value, step, value)  # or it names the member of a union
+        yield step
+
+
+def _violation(error: dict[str, Any], whole: Any, sizes: dict[_Violation, Any]) -> _Violation:
     value, limits = error["input"], limits_in(error.get("ctx", {}))
-    place = tuple(step for step in error["loc"] if type(step) is not int)
+    place = tuple(_without_indexes(error["loc"], whole))
     violation = _Violation(error["type"], place, limits, codec.write(value))
     sizes[violation] = len(value) if any(key.endswith("length") for key, _ in limits) else value
     return violation
