@@ -76,6 +76,22 @@ def test_records_keep_their_class_their_secrets_and_their_private_attributes():
     assert values == [{"$type": "Debit", **fields}, {"$type": "Credit", **fields}]
 
 
+class Open(pydantic.BaseModel, extra="allow"):
+    pass
+
+
+def test_an_extra_member_does_not_replace_the_class():
+    @quorate.replicated
+    class Inbox:
+        last: Open | None = None
+
+        def put(self, members: dict[str, str]) -> None:
+            self.last = Open(**members)
+
+    (cluster := LocalCluster()).open(Inbox, "a").put({"$type": "a", "$$type": "b"})
+    assert exported(cluster)[0][0]["fields"] == {"last": {"$type": "Open", "$$type": "a", "$$$type": "b"}}
+
+
 def keys_in(lines, name, field):
     return [one["key"] for one in lines if (one["name"], one.get("field")) == (name, field)]
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import math
+import re
 from base64 import b64encode
 from collections.abc import Mapping, Sequence, Set
 from datetime import date, time, timedelta
@@ -171,7 +172,8 @@ class _ExportConverter(_Converter):
         if value.parts.base:
             return converted
         private = (value.parts.attributes or {}).get(PRIVATE) or {}
-        return {"$type": value.parts.name} | converted | self.convert(private, ANY)
+        members = {f"${key}" if re.fullmatch(r"\$+type", key) else key: one for key, one in converted.items()}
+        return {"$type": value.parts.name} | members | self.convert(private, ANY)
 
 
 def item_types(declared: Type, value: Any) -> Any:
