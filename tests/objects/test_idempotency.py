@@ -343,6 +343,36 @@ def test_an_alias_is_its_field_in_a_repeat(bank_of):
     bank.switch(body, head("cents: int; mode: str = 'std'"))
     assert pay(CENTS=5, MODE="std") == pay(cents=5) == first
     assert b"KeyReused" in pay(CENTS=5, MODE="quick")
+    bank.switch(body, head("cents: int = pydantic.Field(validation_alias=pydantic.AliasChoices('CENTS', 'c'))"))
+    assert pay(c=5) == first
+
+
+@pytest.mark.parametrize("is_json", [False, True])
+@pytest.mark.parametrize("decorator", ["@dataclass", "@pydantic.dataclasses.dataclass"])
+def test_a_repeat_is_recognised_after_a_record_has_lost_a_field_or_gained_a_pydantic_field(bank_of, decorator, is_json):
+    def head(fields):
+        return with_libraries(
+            HEAD.replace("@quorate.replicated", f"{decorator}\nclass Pay:\n    {fields}\n@quorate.replicated")
+        )
+
+    def pay(key, **members):
+        bank.service.load_version()
+        if is_json:
+            answer = bank.ask(with_key(encode_call("Account", "a", "pay.json", {"it": members}), key), False)
+            return b"KeyReused" not in answer and decode_answer(answer).values
+        with quorate.once(key), suppress(quorate.KeyReused):
+            return bank["a"].pay(sys.modules[bank.path.stem].Pay(**members))
+        return None
+
+    body = "n: int = 0\ndef pay(self, it: Pay) -> int:\n    self.n += it.cents\n    return self.n"
+    bank = bank_of(body, head("cents: int; note: str = ''"))
+    first, _ = pay("k", cents=5), pay("noted", cents=5, note="rent")
+    bank.switch(body, head("cents: int"))
+    assert pay("k", cents=5) == first
+    assert not pay("noted", cents=5)
+    bank.switch(body, head("cents: int; count: int = pydantic.Field(1)"))
+    assert pay("k", cents=5, count=1) == first
+    assert not pay("k", cents=5, count=2)
 
 
 def test_an_outcome_of_format_5_is_found_in_format_6(replica_of):

@@ -1,10 +1,10 @@
 """The canonical form of an operation, by which a repeat under an idempotency key is recognised.
 
-It is the same for equal arguments: names, dictionaries and sets are sorted, numbers count by their value, and omitted
-parameters and fields get their defaults. It is part of the state format.
+It is the same for equal arguments: names, dictionaries and sets are sorted, numbers count by their value, and
+parameters and fields at their default are left out. It is part of the state format.
 
-A later version of the classes may have more parameters and fields. So the form lists those that the first call knew,
-and a repeat leaves out any other that has its default.
+A later version of the classes may have other parameters, fields and defaults. So the form lists those that the first
+call knew. A repeat leaves out what has the default of that time, and any new member that has its present default.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from quorate.objects.values.forms import FORMS, TEXT
 from quorate.objects.values.hints import ANY, Collection, Dictionary, Record, Row, Type
 from quorate.objects.values.instances import ITEMS, MEMBER, Parts, StandIn, layout_of
 from quorate.objects.values.order import sort_key
-from quorate.objects.values.records import input_names
+from quorate.objects.values.records import field_aliases, input_names, is_constant, maker_of
 from quorate.objects.values.scopes import Scope
 
 _UNREADABLE: Final = (LookupError, TypeError, ValueError, AttributeError, ArithmeticError, RecursionError)
@@ -50,7 +50,7 @@ class CanonicalForm(NamedTuple):
     """What equal calls have in common."""
 
     members: bytes
-    """The sorted checksums of the names of the parameters and fields that count even at their default."""
+    """The sorted checksums of the names of the parameters and fields, and of each name with its default."""
     calls: bytes
 
 
@@ -88,7 +88,7 @@ class _Arguments:
         defaults = {
             name: partial(method.defaults.get, name) if name in method.defaults else None for name in method.types
         }
-        return self._members(method.name, given, method.types, defaults)
+        return self._members(method.title, given, method.types, defaults)
 
     def _value(self, value: Any, declared: Type = ANY) -> bytes:
         if (kind := type(value)) is float or kind is Decimal:
@@ -144,31 +144,36 @@ class _Arguments:
         types = types if self._is_json else {}
         written = {name: self._value(value, types.get(name, ANY)) for name, value in given.items()}
         for name, make in defaults.items():
-            member = crc32(f"{owner}.{name}".encode())
-            if not self._is_repeat:
-                self._known.add(member)
-            if make is None or (name in written) == (member in self._known):
-                continue
             if (key := (make, types.get(name, ANY))) not in self._defaults:
-                self._defaults[key] = self._default(make(), key[1])
-            if name not in written and (default := self._defaults[key]) is not None:
-                written[name] = default
-            elif name in written and written[name] == self._defaults[key]:
+                self._defaults[key] = None if make is None else self._default(make(), key[1])
+            member, default = _checksum(owner, name), self._defaults[key]
+            if not self._is_repeat:
+                self._known |= {member, _checksum(owner, name, default or b"")}
+            if default is not None and written.setdefault(name, default) == default and member not in self._known:
                 del written[name]
-        return _sorted(codec.write(name) + one for name, one in written.items())
+        kept = (item for item in written.items() if not (owner and _checksum(owner, *item) in self._known))
+        return _sorted(codec.write(name) + one for name, one in kept)
 
     def _default(self, value: Any, declared: Type) -> bytes | None:
         """Encode a default as if a client had sent it. Return None for a sentinel, which none can send."""
+        if type(value).__name__ == "FieldInfo":
+            make = maker_of(value)
+            return self._default(make(), declared) if make is not None and is_constant(make) else None
         with suppress(TypeError):
             sent = value if type(value) in codec.ATOMS else codec.read(codec.write(value), NO_CLASSES)
             return self._value(as_json_value(sent, declared) if self._is_json else sent, declared)
         return None
 
 
+def _checksum(owner: str, name: str, value: bytes = b"") -> int:
+    return crc32(f"{owner}.{name}\0".encode() + value)
+
+
 def _without_aliases(value: dict[str, Any], record: Record) -> dict[str, Any]:
     """Give the members of a JSON object the names of their fields, unless that could make different objects equal."""
     aliases = input_names(record.cls) if is_pydantic_class(record.cls) else {}
-    names = {alias: name for name, alias in aliases.items() if alias != name}
+    others = [(alias, name) for alias, name in field_aliases(record.cls).items() if name in aliases]
+    names = {alias: name for alias, name in (*others, *zip(aliases.values(), aliases, strict=True)) if alias != name}
     renamed = {names.get(key, key): one for key, one in value.items()}
     return renamed if len(renamed) == len(value) and names.keys().isdisjoint(record.fields) else value
 
