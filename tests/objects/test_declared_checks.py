@@ -376,7 +376,6 @@ def test_what_cannot_be_enforced_or_stored_is_named_and_refused():
         "Odd.count(numbers)",
         "Odd.log_in(login)",
         "Upload.source",
-        "Upload.size",
     ]
     assert sorted(place for text in warnings for place in places if place in text) == sorted(places)
     assert len(warnings) == len(places)
@@ -399,3 +398,22 @@ def test_up_upgrade_and_the_fixture_name_the_field(bank_of):
     assert named in str(warnings_of(path.stem))
     with pytest.warns(UserWarning, match=named):
         LocalCluster().open(sys.modules[path.stem].Account, "a")
+
+
+class Quota(pydantic.BaseModel):
+    size: pydantic.ByteSize
+
+
+def test_a_value_of_a_pydantic_class_needs_no_import():
+    @quorate.replicated
+    class Disk:
+        quota: pydantic.BaseModel | None = None
+
+        def limit(self, quota: pydantic.BaseModel) -> str:
+            self.quota = quota
+            return quota.size.human_readable()
+
+    disk, quota = replica_of(Disk).open(Disk, "a"), Quota(size="1KiB")
+    assert disk.limit(quota) == "1.0KiB"
+    with pytest.raises(AttributeError, match="ByteSize"):
+        replica_of(Disk, activated_in=5).open(Disk, "a").limit(quota)

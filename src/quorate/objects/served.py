@@ -11,6 +11,7 @@ from quorate import features
 from quorate.errors import NotReady
 from quorate.objects.checks.class_values import ClassValues
 from quorate.objects.checks.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
+from quorate.objects.checks.declarations import pydantic_types_in
 from quorate.objects.classes import Kind
 from quorate.objects.code.agreed_values import PATCHES
 from quorate.objects.enforcement import Enforcement
@@ -239,7 +240,9 @@ class Served:
         return Scope(classes, homes=homes, renamed=gone | self.catalogue.renamed)
 
     def _scope_of(self, kinds: Mapping[str, Kind], *, is_exact: bool = False) -> Scope:
-        classes = (cls for kind in kinds.values() for cls in kind.classes)
+        classes = [cls for kind in kinds.values() for cls in kind.classes]
+        if self.catalogue.version_format >= features.TEXT_VALUES:
+            classes += (cls for kind in kinds.values() if not kind.is_built_in for cls in pydantic_types_in(kind))
         return Scope(classes, is_exact=is_exact, homes=self.catalogue.homes, renamed=self.catalogue.renamed)
 
 

@@ -36,6 +36,13 @@ def _problems(kind: Kind) -> Iterator[str]:
             yield f"{title} is not fully checked: {reason}"
 
 
+def pydantic_types_in(kind: Kind) -> Iterator[type]:
+    """The classes such as `ByteSize` in annotations, which a module can name without importing them."""
+    records = (cls for cls in kind.classes if (layout := layout_of(cls)) is not None and layout.fields)
+    hints = (*(hint for _, hint in _places(kind)), *(hint for cls in records for hint in field_hints(cls).values()))
+    return (one for hint in hints for one in hints_within(hint) if isinstance(one, type) and is_pydantic_type(one))
+
+
 def _places(kind: Kind) -> Iterator[tuple[str, Any]]:
     for name in kind.fields:
         hint = annotation_of(kind, name)
@@ -51,7 +58,7 @@ def _places(kind: Kind) -> Iterator[tuple[str, Any]]:
 def _remedy_for(cls: type, kind: Kind) -> str:
     """What to do about a class whose instances cannot travel, or ""."""
     if is_pydantic_type(cls) and layout_of(cls) is not None:
-        return "" if cls in kind.classes else f"import `{cls.__name__}` at the top of the module"
+        return ""
     is_marker = is_pydantic_type(cls) and cls.__init__ is object.__init__  # type: ignore[misc]
     is_concrete = is_pydantic_type(cls) or isinstance(type_of(cls), Scalar)
     # Methods that call each other may pass replicated objects.
