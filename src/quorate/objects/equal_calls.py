@@ -36,7 +36,7 @@ from quorate.objects.values.forms import FORMS, TEXT
 from quorate.objects.values.hints import ANY, Collection, Dictionary, Record, Row, Type
 from quorate.objects.values.instances import ITEMS, MEMBER, Parts, StandIn, layout_of
 from quorate.objects.values.order import sort_key
-from quorate.objects.values.records import field_aliases, input_names, is_constant, maker_of
+from quorate.objects.values.records import field_aliases, input_names
 from quorate.objects.values.scopes import Scope
 
 _UNREADABLE: Final = (LookupError, TypeError, ValueError, AttributeError, ArithmeticError, RecursionError)
@@ -130,14 +130,14 @@ class _Arguments:
         return (
             b"."
             + codec.write(parts.name)
-            + self._members(parts.name, fields, {}, {} if layout is None else layout.fields)
+            + self._members(parts.name, fields, {}, {} if layout is None else layout.defaults)
         )
 
     def _json_object(self, value: dict[str, Any], declared: Type) -> bytes:
         if not isinstance(declared, Record):
             of_values = dict.fromkeys(value, declared.parts[-1] if declared.parts else ANY)
             return b"{" + self._members("", value, of_values, {})
-        defaults = {} if (layout := layout_of(declared.cls)) is None else layout.fields
+        defaults = {} if (layout := layout_of(declared.cls)) is None else layout.defaults
         return b"{" + self._members(declared.name, _without_aliases(value, declared), declared.fields, defaults)
 
     def _members(self, owner: str, given: dict[str, Any], types: Mapping[str, Type], defaults: _Defaults) -> bytes:
@@ -156,9 +156,6 @@ class _Arguments:
 
     def _default(self, value: Any, declared: Type) -> bytes | None:
         """Encode a default as if a client had sent it. Return None for a sentinel, which none can send."""
-        if type(value).__name__ == "FieldInfo":
-            make = maker_of(value)
-            return self._default(make(), declared) if make is not None and is_constant(make) else None
         with suppress(TypeError):
             sent = value if type(value) in codec.ATOMS else codec.read(codec.write(value), NO_CLASSES)
             return self._value(as_json_value(sent, declared) if self._is_json else sent, declared)

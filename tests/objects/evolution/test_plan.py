@@ -156,3 +156,19 @@ def test_a_version_from_before_format_6_says_how_to_get_its_rules(bank_of):
     bank.switch(BEFORE + "# a comment")
     assert not bank.plan(BEFORE + "# a comment").warnings
     assert bank.service.active.served.hides_excluded
+
+
+def test_a_new_field_has_the_default_inside_pydantics_field(bank_of):
+    def with_fields(fields):
+        return "import pydantic\n" + head(fields).replace(
+            "@dataclass\nclass Cert", "@pydantic.dataclasses.dataclass\nclass Cert"
+        )
+
+    body = "cert: Cert | None = None\ndef put(self): self.cert = Cert('a')\ndef get(self): return self.cert.count"
+    bank = bank_of(body, with_fields("name: str"))
+    bank["a"].put()
+    assert "lack `Cert.count`" in str(
+        bank.plan(body, with_fields("name: str; count: int = pydantic.Field(gt=0)")).unreadable
+    )
+    bank.switch(body, with_fields("name: str; count: int = pydantic.Field(1, gt=0)"))
+    assert bank["a"].get() == 1

@@ -33,7 +33,7 @@ class RecordChange(NamedTuple):
         cls = self.record.cls
         layout = None if hasattr(cls, "__required_keys__") else layout_of(cls)  # a TypedDict is stored as a dict
         for one in self.added:
-            if one in cls.__required_keys__ if layout is None else layout.fields[one] is None:
+            if one in cls.__required_keys__ if layout is None else layout.defaults[one] is None:
                 remedy = "make it `NotRequired`" if layout is None else "give it a constant default"
                 yield f"they lack `{self.record.name}.{one}`: {remedy}"
         if layout is not None and (layout.base is tuple or not any("__dict__" in vars(base) for base in cls.__mro__)):

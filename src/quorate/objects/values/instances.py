@@ -19,15 +19,17 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 import msgspec
 
+from quorate import features
 from quorate.objects import descriptors
 from quorate.objects.evolution.outdated import OUTDATED, mark_outdated
-from quorate.objects.surroundings import REFUSAL
+from quorate.objects.surroundings import REFUSAL, has_feature
 from quorate.objects.values.messages import equal_everywhere
 from quorate.objects.values.records import (
     allows_extras,
     class_variables_of,
     fields_of,
     init_variables_of,
+    inside_field,
     is_constant,
     is_frozen,
     is_model,
@@ -98,6 +100,8 @@ class Layout:
         makers = fields_of(cls) or {}
         self.fields: Final = {name: make if is_constant(make) else None for name, make in makers.items()}
         """Each field's default factory, or None if it has none or a non-deterministic one such as `uuid4`."""
+        self.defaults: Final = {name: inside_field(make) for name, make in self.fields.items()}
+        """The same, but it looks into pydantic's `Field` as the default of a dataclass, as state format 6 does."""
         self.optional: Final = {name for name, make in makers.items() if make is not None}
         private = {name: private_maker(one) for name, one in getattr(cls, "__private_attributes__", {}).items()}
         self._private: Final = {name: make for name, make in private.items() if make is not None and is_constant(make)}
@@ -317,7 +321,8 @@ class Layout:
         return reduce(or_, flags) if name else self.cls(value)
 
     def _defaults(self, names: Iterable[str]) -> dict[str, Any]:
-        makers = {name: (self._attributes or self.fields)[name] for name in names}
+        known = (self._attributes or self.fields) | (self.defaults if has_feature(features.DECLARED_CHECKS) else {})
+        makers = {name: known[name] for name in names}
         if None in makers.values():
             raise TypeError
         return {name: make() for name, make in makers.items() if make is not None}

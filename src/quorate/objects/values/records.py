@@ -133,6 +133,13 @@ def maker_of(default: Any) -> Callable[[], Any] | None:
     return default.default_factory if callable(default.default_factory) else _maker(default.default)
 
 
+def inside_field(make: Callable[[], Any] | None) -> Callable[[], Any] | None:
+    """Given a constant factory that would return pydantic's `Field`, return the constant one in that, or None."""
+    if isinstance(make, partial) and type(make.args[0]).__name__ == "FieldInfo":
+        return inner if is_constant(inner := maker_of(make.args[0])) else None
+    return make
+
+
 def private_maker(attribute: Any) -> Callable[[], Any] | None:
     """Return the default factory of a model's private attribute."""
     return attribute.default_factory or _maker(attribute.default)
