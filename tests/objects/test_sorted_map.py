@@ -92,10 +92,6 @@ def any_key(random, depth=0):
     return random.choice((number, number, number, str(number), *moments))
 
 
-def has_naive_time(key):
-    return any(map(has_naive_time, key)) if isinstance(key, tuple) else getattr(key, "tzinfo", UTC) is None
-
-
 def is_between(start, key, stop):
     try:
         return (start is None or start <= key) and (stop is None or key < stop)
@@ -109,8 +105,6 @@ def test_a_range_has_the_keys_that_python_finds_between_its_bounds():
     order = list(entries)
     for _ in range(400):
         start, stop = (random.choice((None, any_key(random), random.choice(order))) for _ in range(2))
-        entries.update({one: 0 for one in (start, stop) if has_naive_time(one)})  # else such a bound may be refused
-        order = list(entries)
         reverse, pages = random.random() < 0.5, []
         while page := entries.range(start, stop, limit=40, reverse=reverse, after=pages[-1] if pages else None):
             pages += (key for key, _ in page)
@@ -269,14 +263,3 @@ def test_format_4_refuses_it(bank_of):
     bank.state_format = 4
     with pytest.raises(ValueError, match="state format 5"):
         bank.switch(SORTED)
-
-
-def test_a_bound_without_a_zone_is_refused_if_all_keys_have_one(replica_of):
-    diary, first = replica_of(Diary).open(Diary, "d"), datetime(2030, 1, 1)
-    assert diary.between((first,), None) == []
-    diary.add(datetime(2030, 1, 5, tzinfo=UTC))
-    for bounds in [((first,), None), (None, (first.replace(day=10), 0))]:
-        with pytest.raises(TypeError, match="time zone"):
-            diary.between(*bounds)
-    diary.add(datetime(2030, 1, 20))
-    assert (diary.between((first,), None), diary.between(None, (first,))) == (["20"], [])

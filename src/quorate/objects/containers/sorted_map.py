@@ -27,7 +27,7 @@ from quorate.objects.surroundings import has_feature
 from quorate.objects.values.display import alternatives, item_types
 from quorate.objects.values.forms import FORMS, add_form, paired
 from quorate.objects.values.hints import Collection, Record, Scalar, Type
-from quorate.objects.values.order import SORTABLE, incomparable_spans, naive_prefixes, sort_key
+from quorate.objects.values.order import SORTABLE, incomparable_spans, sort_key
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
@@ -52,7 +52,7 @@ class SortedMap(Map[_Key, _Value]):
 
         With *reverse*, the greatest key comes first. For the next page, pass the last key as *after*; it need not exist
         any more. Keys that cannot be compared with *start* or *stop* are left out. Raises TypeError if that is because
-        the bound has another type than the annotation of the keys, or lacks the time zone that they all have.
+        the bound has another type than the annotation of the keys.
 
         Example: `self.payments.range((monday,), (friday,), limit=100)`
         """
@@ -63,9 +63,6 @@ class SortedMap(Map[_Key, _Value]):
         if after is not None:
             low, high = _remainder(low, high, self._bound(after)[1], reverse)
         bounds = [one for one in (start, stop) if one is not None and has_feature(features.MIXED_RANGES)]
-        for naive, zoned in (pair for bound in bounds for pair in naive_prefixes(bound)):
-            if self._scan(zoned, zoned + END, False, 1) and not self._scan(naive, naive + END, False, 1):
-                raise TypeError(f"the keys of {self._contents.title} have a time zone: give the bounds one too")
         found: list[tuple[bytes, int]] = []
         for span in _comparable_spans(low, high, bounds)[:: -1 if reverse else 1]:
             found += self._scan(*span, reverse, None if limit is None else limit - len(found))

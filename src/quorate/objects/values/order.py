@@ -51,16 +51,6 @@ def incomparable_spans(key: Any, prefix: bytes = b"") -> Iterator[tuple[bytes, b
         kind += sort_key(item)
 
 
-def naive_prefixes(key: Any, prefix: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
-    """For each time without a zone in *key*, yield how sort keys begin that have such a time there, and a zoned one."""
-    if isinstance(key, datetime | time) and key.utcoffset() is None:
-        yield prefix + sort_key(key)[:2], prefix + sort_key(key)[:1] + b"z"
-    prefix += b"("
-    for item in key if isinstance(key, tuple) else ():
-        yield from naive_prefixes(item, prefix)
-        prefix += sort_key(item)
-
-
 def _terminated(data: bytes) -> bytes:
     return data.replace(b"\0", b"\0\1") + b"\0\0"
 
