@@ -177,9 +177,8 @@ def _generated(hint: Any) -> Schema:
 
 
 def _is_opaque(hint: Any) -> bool:
-    with suppress(
-        TypeError, NameError, RuntimeError
-    ):  # so it looks at the arguments, which may need the alias around them
+    # If pydantic fails, it has looked at the arguments, which may need the alias around them.
+    with suppress(TypeError, NameError, RuntimeError):
         return get_origin(hint) is not Annotated and _schema_of(hint)["type"] == "is-instance"
     return False
 
@@ -277,7 +276,10 @@ class _AgreedValidator:
         self._name, self._slot = name, slot
 
     def __set__(self, holder: Any, validator: Any) -> None:
-        self._slot.__set__(holder, validator) if self._slot else vars(holder).update({self._name: validator})
+        if self._slot:
+            self._slot.__set__(holder, validator)
+        else:
+            vars(holder)[self._name] = validator
 
     def __get__(self, holder: Any, _: type) -> Any:
         if holder is None:
