@@ -100,6 +100,14 @@ def test_a_heavy_connection_gets_a_third_until_it_is_alone_again(key, in_flight)
     assert not replica.meter.throttled
 
 
+@pytest.mark.parametrize("work", [60_000, 200_000, 500_000])
+def test_calls_that_outlast_the_activity_of_others_get_a_third_too(work):
+    replica, heavy, other = Replica(), Caller(A, work), light()
+    shares = [replica.run(heavy, other)[heavy] for _ in range(20)]
+    assert sum(shares[2:]) / 18 == pytest.approx(1 / 3, abs=0.05)
+    assert replica.shares(heavy)[heavy] > 0.95
+
+
 def test_a_flood_gets_a_ninth_until_it_is_alone_again():
     replica, flood = Replica(), Caller(A, 3000, in_flight=30)
     assert replica.shares(flood, light())[flood] == pytest.approx(1 / 9, abs=0.02)
@@ -244,7 +252,8 @@ def test_watches_wait_only_while_somebody_contends():
     replica.meter.clock = lambda: replica.now
     replica.meter.charge(A, AWAIT, heavy, 1, replica.now - 40_000)
     assert not replica.meter.may_watch(A)
-    replica.serve(A, heavy, accounts.ACTIVE)
+    for _ in range(4):
+        replica.serve(A, heavy, accounts.ACTIVE // 2 - 1)
     assert A in replica.meter.throttled
     assert replica.meter.may_watch(A)
 

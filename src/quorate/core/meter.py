@@ -13,9 +13,8 @@ WATCH_SLOWDOWN: Final = 6
 messages still get through."""
 WATCH_CREDIT: Final = 10_000
 """Maximum unused time, in microseconds, that the watches of throttled clients can save up for a burst."""
-SLOW_WATCH: Final = 50_000
-"""Microseconds from which one evaluation of a watch throttles its key's watches by itself. No other client can be
-served meanwhile, so none would appear to be active."""
+LONG_WORK: Final = 50_000
+"""Microseconds from which one piece of work could hide the other clients, as none is served meanwhile."""
 
 
 class Meter:
@@ -44,7 +43,7 @@ class Meter:
         self.charges.append((client, kind, number, operations, work))
         if kind == AWAIT and self.is_contended and client in self.throttled:
             self._watches_resume_at = max(self._watches_resume_at, began - WATCH_CREDIT) + WATCH_SLOWDOWN * work
-        if kind == AWAIT and work >= SLOW_WATCH:
+        if kind == AWAIT and work >= LONG_WORK:  # its account would decay before the wait has ended
             self._slow_watchers = {key: until for key, until in self._slow_watchers.items() if until > began}
             self._slow_watchers[client] = began + WATCH_SLOWDOWN * work
 

@@ -12,6 +12,8 @@ from heapq import nlargest
 from math import exp, inf
 from typing import Final, Generic, TypeVar
 
+from quorate.core.meter import LONG_WORK
+
 Connection = TypeVar("Connection")
 
 SLOWDOWN: Final = 3
@@ -82,6 +84,8 @@ class Accounts(Generic[Connection]):
         """Charge *work* microseconds to a connection. If it is being throttled, multiply them by *factor* and extend
         the delay."""
         self._reported[key] += work
+        if work >= LONG_WORK and self.is_contended(now - work):
+            self._contended_until += work
         if self.is_contended(now) and self.is_heavy(key, connection):
             work *= factor
             self._paid_until = min(max(self._paid_until, now - work) + SLOWDOWN * work, now + DEBT_MAX)
