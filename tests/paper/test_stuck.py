@@ -175,6 +175,21 @@ def test_stuck_6_a_replica_without_its_records_ends_with_the_state_after_the_dro
     assert (group.totals(), group.core(3).mode) == ([1] * 4, Mode.NORMAL)
 
 
+@pytest.mark.parametrize("down_ms", [0, 10_000], ids=["first round", "later round"])
+def test_stuck_6_a_recovering_replica_lets_the_others_drop_a_call_and_casts_no_vote(down_ms):
+    group = SlowGroup(has_entropy=True)
+    group.fail = lambda core: core.guard.attempts.exceed_limit(core, cost=2**30)
+    group.stopped.add(3)
+    group.ask()
+    group.advance(down_ms)
+    group.stopped.clear()
+    group.attempts[3] = MemoryAttempts({})
+    group.restart(3, (), lost_votes=True)
+    group.advance(5000 + group.core(3).settings.recovery_pause_ms)
+    assert (group.totals(), group.core(3).mode) == ([1] * 4, Mode.NORMAL)
+    assert {one.stance for _, one in group.sent if isinstance(one, Stuck) and one.replica == 3} == {Stance.STUCK}
+
+
 @BOTH_RULES
 @pytest.mark.parametrize("fail", [exceed_limit, lack_memory])
 def test_guard_8_an_interrupted_service_is_never_called_again(rules, fail):

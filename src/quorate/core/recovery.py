@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from quorate.core import checkpoints, execution, retransmission, session_keys, state_transfer
+from quorate.core import checkpoints, execution, retransmission, session_keys, state_transfer, stuck
 from quorate.core.context import Core
 from quorate.core.ports import Opened
 from quorate.core.recoveries import recovery_point
@@ -34,6 +34,7 @@ def settle(core: Core) -> None:
         execution.execute_ready(core)
     if core.guard.must_restart():
         return
+    stuck.settle(core)
     state_transfer.settle(core)
     ask_or_finish(core)
     retransmission.settle(core)

@@ -81,6 +81,7 @@ DISPATCH: Final[dict[Mode, dict[type, Handler]]] = {
         protocol.Batches: retransmission.on_batches,
         protocol.StatePieces: state_transfer.on_state_pieces,
         protocol.NewKey: session_keys.on_new_key,
+        protocol.Stuck: stuck.on_stuck,
     },
     Mode.LEARNING: {
         protocol.StatePieces: newcomers.on_state_pieces,

@@ -7,7 +7,7 @@ STUCK-3  Once the batch is decided, it casts one vote. DROP needs all n replicas
 STUCK-4  With a quorum of DROP the batch runs without the operation. With a quorum of RUN it runs with twice the
          limit, which may lead to another round. Before state format 6 it runs without a limit.
 STUCK-5  A replica that has passed the operation answers with that quorum, or with RUN if it was never stuck on it.
-STUCK-6  A drop is followed by a checkpoint, which replicas without a vote fetch.
+STUCK-6  A drop is followed by a checkpoint, which replicas without a vote fetch. A recovering one only says STUCK.
 STUCK-7  A stuck replica moves on to a round that f + 1 others have reached, and is stuck there without another try.
 STUCK-8  A key's operations and timers in one batch share the limit. A replica at which they exceed it together is stuck
          on that *share*, between two of them. If it is dropped, the key gets one of each in a batch, for a while.
@@ -23,6 +23,7 @@ from quorate.core.context import MILLISECOND, Core
 from quorate.core.guard import Poll, waiting_record
 from quorate.core.penalties import CONCURRENT_CALLS
 from quorate.core.ports import Opened
+from quorate.core.state import Mode
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import Stuck
 from quorate.messages.skips import NOWHERE, Stance, StuckRecord, covers, label, share_of
@@ -89,7 +90,7 @@ def on_stuck(core: Core, opened: Opened) -> None:
     message = opened.message
     assert isinstance(message, Stuck)
     operation, poll = (message.sequence_number, message.digest, message.position), core.guard.poll
-    is_question = message.stance is Stance.STUCK and message.replica != core.replica_id
+    is_question = message.stance is Stance.STUCK and message.replica != core.replica_id and has_vote(core)
     if poll is None or poll.operation != operation:
         if is_question:
             answer(core, message.replica, *operation, message.round)
@@ -100,6 +101,11 @@ def on_stuck(core: Core, opened: Opened) -> None:
     elif is_question:
         core.send(message.replica, Stuck(*operation, Stance.STUCK, core.replica_id, poll.round))
         answer(core, message.replica, *operation, message.round)
+
+
+def has_vote(core: Core) -> bool:
+    """STUCK-6: a recovering replica has none. It must still say STUCK, as its recovery waits behind the operation."""
+    return core.mode is not Mode.RECOVERING
 
 
 def answer(core: Core, peer: int, sequence_number: int, digest: bytes, position: int, asked_round: int = 0) -> None:
@@ -136,16 +142,16 @@ def settle(core: Core) -> bool:
         patience = SLOWEST_PEER * cost + core.settings.view_change_timeout_max_ms * MILLISECOND
         guard.poll = Poll(record.operation, core.now + patience, record.round, rounds)
     poll = guard.poll
-    if record.stance is Stance.STUCK and (vote := choose_vote(core, poll)) is not None:
+    if has_vote(core) and record.stance is Stance.STUCK and (vote := choose_vote(core, poll)) is not None:
         voted = record._replace(stance=vote)
         if _keep(core, voted):
             record, poll.resend_at = voted, core.now
     if core.now >= poll.resend_at:
         poll.resend_at = core.now + core.status_interval
-        for stance in dict.fromkeys((record.stance, Stance.STUCK)):
+        for stance in dict.fromkeys((record.stance, Stance.STUCK)) if has_vote(core) else [Stance.STUCK]:
             message = Stuck(*record.operation, stance, core.replica_id, record.round)
             poll.heard[stance][core.replica_id] = core.broadcast(message)
-    return conclude(core, poll, record)
+    return has_vote(core) and conclude(core, poll, record)
 
 
 def catch_up(core: Core, of_peers: dict[int, int], record: StuckRecord) -> StuckRecord:
