@@ -8,11 +8,14 @@ import pytest
 
 import quorate
 from quorate.backup.gathering import digest_of, nodes_of
+from quorate.core.guard import Guard
+from quorate.core.penalties import CONCURRENT_CALLS, Penalties
 from quorate.core.ports import Context
 from quorate.messages.tree import NodeKind
 from quorate.objects import timers
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.rows import MemoryRows
+from quorate.testing import LocalCluster
 from support.objects.replica import Replica
 
 
@@ -139,6 +142,21 @@ def test_a_timer_that_sets_itself_keeps_nobody_waiting(replica):
     b.set(0.5, "other")
     tick(replica, 1)
     assert (a.state()[1], b.state()[1]) == (["again"], ["other"])
+
+
+def test_a_key_without_concurrent_calls_fires_one_timer_in_a_tick_and_delays_nobody_else():
+    cluster, guard = LocalCluster(), Guard(penalties := Penalties())
+    slow, other = cluster.client("slow").open(Purse, "p"), cluster.open(Purse, "p")
+    for seconds, word in ((3, "c"), (2, "b"), (1, "a")):
+        slow.set(seconds, word)
+    other.set(4, "other")
+    service, now = cluster.clock.service, cluster.clock.time + 5_000_000
+    penalties.note_drop(next(timers.some(service.table, 1)).client, [CONCURRENT_CALLS], now, spares_first=False)
+    service.follow_positions(guard)
+    for tick, rung in enumerate((["a", "other"], ["a", "other", "b"], ["a", "other", "b", "c"])):
+        service.tick(Context(b"", now + 1000 * tick, bytes(32), 100 + tick, (), cluster.clock.state_format))
+        guard.served.clear()
+        assert cluster.show(other)["fields"]["rung"] == rung
 
 
 def test_timers_end_with_their_object(replica):

@@ -29,8 +29,8 @@ class Positions(Protocol):
     def begin_timer(self, index: int, client: bytes) -> bool:
         """Give the tick's timer with this index a position of its own. Return False if that is dropped (GUARD-4)."""
 
-    def ends_tick(self, context: Context) -> bool:
-        """STUCK-8: whether the timer that has just run is the last of its tick."""
+    def postpones_timer(self, context: Context) -> bool:
+        """STUCK-8: whether the timer that has begun must wait for the next tick."""
 
     def ask_for_restart(self, cause: str) -> None:
         """Let the running query be the last call of the service in this process (GUARD-8)."""
@@ -46,7 +46,7 @@ class NoPositions:
         self.position = index
         return True
 
-    def ends_tick(self, context: Context) -> bool:
+    def postpones_timer(self, context: Context) -> bool:
         """Return False: there is no limit."""
         return False
 

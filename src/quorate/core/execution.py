@@ -380,7 +380,7 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
     results: list[bytes | None] = []
     limit, size = core.settings.reply_bytes_max, 0
     budget = fill_budget(core)
-    operations = operations_due(core, request)
+    operations = request.operations[: core.guard.allowance(request.client, tables.time)]
     suspended = tables.penalties.expire(request.client, tables.time)
     for position, operation in enumerate(operations, core.guard.first_position):
         if size > limit or (budget is not None and budget[0] < 0):
@@ -405,16 +405,6 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
         size += 0 if result is None else len(result)
         results.append(result)
     return outcome, tuple(results)
-
-
-def operations_due(core: Core, request: Request) -> Sequence[bytes]:
-    """STUCK-8: a key that is suspended from concurrent calls gets one operation in a batch, for all of its sessions.
-    Its clients send the others again."""
-    if not core.guard.has_no_concurrency(request.client, core.tables.time):
-        return request.operations
-    is_first = request.client not in core.guard.served
-    core.guard.served.add(request.client)
-    return request.operations[:1] if is_first else ()
 
 
 def is_aborted(core: Core, client: bytes, operation: bytes, position: int, suspended: Collection[str]) -> bool:

@@ -215,7 +215,7 @@ class Guard:
         self.timer_client = b""
         """The key that has set the running timer. It is empty until a tick's first timer begins."""
         self.served: Final[set[bytes]] = set()
-        """The keys without concurrent calls that have had their operation in the running batch (STUCK-8)."""
+        """The keys without concurrent calls that have used their `allowance` in the running tick or batch."""
         self.dropped_at = 0
         """The last batch that was executed without one of its operations (STUCK-6)."""
         self.interruption: Interruption | None = None
@@ -251,17 +251,20 @@ class Guard:
         self.timer_client, self.attempts.position[0] = client, FIRST_TIMER + index
         return FIRST_TIMER + index not in self.dropped
 
-    def ends_tick(self, context: Context) -> bool:
-        """STUCK-8: whether the timer that has just run is the last of its tick."""
-        return self.is_interrupted(context.sequence_number) or self.has_no_concurrency(self.timer_client, context.time)
+    def postpones_timer(self, context: Context) -> bool:
+        """STUCK-8: whether the timer that has begun must wait for the next tick."""
+        return self.is_interrupted(context.sequence_number) or self.allowance(self.timer_client, context.time) == 0
 
-    def has_no_concurrency(self, client: bytes, time: int) -> bool:
-        """STUCK-8: whether a key is suspended from concurrent calls. That begins here if its share is dropped."""
-        if CONCURRENT_CALLS in self._penalties.suspensions(client, time):
-            return True
-        if is_dropped := share_of(client) in self.dropped:
+    def allowance(self, client: bytes, time: int) -> int | None:
+        """STUCK-8: how many calls a key's next request or timer may run, or None for all. A key that is suspended from
+        concurrent calls gets one in a tick, and one in a batch's requests. That begins here if its share is dropped."""
+        if CONCURRENT_CALLS not in self._penalties.suspensions(client, time):
+            if share_of(client) not in self.dropped:
+                return None
             self._penalties.note_drop(client, [CONCURRENT_CALLS], time, spares_first=False)
-        return is_dropped
+        is_served = client in self.served
+        self.served.add(client)
+        return 0 if is_served else 1
 
     def is_interrupted(self, sequence_number: int) -> bool:
         """Whether the runtime wants this batch to end."""
@@ -351,6 +354,8 @@ def tick(core: Core, context: Context) -> None:
         raise_own_trouble(error)
         core.refuse("SERVICE", f"raised {type(error).__name__}", "tick")
         core.guard.tick_rests_until = core.now + FIRST_PAUSE
+    finally:
+        core.guard.served.clear()
     core.guard.attempts.position[0] = NOWHERE
     raise_if_interrupted(core, context.sequence_number)
 

@@ -139,17 +139,18 @@ def add(rows: Rows, due: int, timer: Timer) -> int:
     if (rows.get(_HEAP) or 0) >= TIMERS_MAX:
         raise OverflowError(f"{TIMERS_MAX:,} timers are set already: cancel some, or let one timer do more")
     number = next_number(rows, _NUMBERS)
-    _insert(rows, due, number, timer)
+    insert(rows, due, number, timer)
     return number
 
 
 def put_off(rows: Rows, time: int, number: int, timer: Timer) -> None:
     """Reschedule a removed timer, with exponential backoff."""
     pause = min(max(2 * timer.pause, _PAUSE_MIN), _PAUSE_MAX)
-    _insert(rows, time + pause, number, msgspec.structs.replace(timer, pause=pause))
+    insert(rows, time + pause, number, msgspec.structs.replace(timer, pause=pause))
 
 
-def _insert(rows: Rows, due: int, number: int, timer: Timer) -> None:
+def insert(rows: Rows, due: int, number: int, timer: Timer) -> None:
+    """Put a timer that has its number into the heap."""
     count = next_number(rows, _HEAP)
     rows.put(_CALL + encode(number), encode(timer))
     _count(rows, timer, 1)

@@ -48,11 +48,13 @@ def tick(service: ObjectsService, context: Context) -> None:
         if context.state_format >= features.TIMER_POSITIONS and not service.positions.begin_timer(index, timer.client):
             _suspend(service, served, number, timer, context)
             continue
+        if context.state_format >= features.SHARED_LIMIT and service.positions.postpones_timer(context):
+            timers.insert(rows := ChangedRows(service.table), context.time + 1 + index, number, timer)  # in their order
+            service.write(rows)
+            continue
         if service.table.call_log is not None:
             service.table.call_log.add(TIMER, b"", encode_plain((timer.kind, timer.name, timer.method)))
         call_nested(service.fire, served, number, timer, context._replace(client=timer.client))
-        if context.state_format >= features.SHARED_LIMIT and service.positions.ends_tick(context):
-            break
 
 
 def _index_some(service: ObjectsService, served: Served, context: Context) -> None:
