@@ -73,9 +73,11 @@ test-with-clusters: WORKERS = 2
 test-with-clusters:
 	@set -o pipefail; $(PYTEST) --tier full -m processes --durations 10 2>&1 | while IFS= read -r line; do echo "clusters: $$line"; done
 
+# Classes get new processes. Their tests search the heap for clocks to patch, and the simulator's tests leave a large one.
 test-without-clusters: WORKERS = $$(($(CORES) < 4 ? $(CORES) : 4))
 test-without-clusters:
-	$(PYTEST) --tier full -m 'not processes' --durations 10
+	$(PYTEST) --tier full -m 'not processes' --durations 10 --ignore tests/objects
+	$(PYTEST) --tier full -m 'not processes' --durations 10 tests/objects
 
 test-without-native:
 	QUORATE_NATIVE=0 $(BIN)/pytest -m 'not processes and not long' --quiet $(SHORT_IN_PYTHON) $(addprefix --ignore ,$(LONG_IN_PYTHON))
