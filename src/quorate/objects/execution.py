@@ -378,8 +378,6 @@ class Execution:
             loaded = self._new(stored, name) if row is None else self._up_to_date(stored, key, row)
             for field in stored.kind.tokens if row is None else ():
                 loaded.instance.__dict__[field] = rows.get(_TOKEN + stored.name.encode()) or 0
-            if key in self._set_aside:
-                vars(loaded.instance).update(draft_of(vars(self._set_aside[key].loaded.instance), rows))
             self.hashes[id(loaded.instance)] = 1 + crc32(key)
             as_it_was = None if is_stored else loaded.source or loaded.row(is_stored=False)
             if stored.enforcement is not None:
@@ -387,6 +385,8 @@ class Execution:
                     loaded.instance, partial(_values_in, stored, row and rows.get(key)), is_opened=bool(self._used)
                 )
             self._used[key] = _Used(name, loaded, row is None, as_it_was)
+            if key in self._set_aside:  # only now, as copying may run a hook that opens this object
+                vars(loaded.instance).update(draft_of(vars(self._set_aside[key].loaded.instance), rows))
         return self._used[key].loaded.instance
 
     def _new(self, stored: StoredClass, name: str) -> Loaded:
