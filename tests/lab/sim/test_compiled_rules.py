@@ -19,6 +19,7 @@ from quorate.lab.sim.plan import encode_plan
 from quorate.lab.sim.rules import RulesName
 from quorate.lab.sim.world import World
 from quorate.lab.twins.explore import run_scenario, sample
+from specification.conformance import Verdict, checked_seed
 from support.needs import needs_native
 
 pytestmark = needs_native
@@ -29,12 +30,12 @@ CALM = next(seed for seed in range(9) if Campaign("calm").plan(seed).settings.re
 
 @pytest.mark.parametrize(("profile", "seed"), WORLDS)
 def test_both_do_the_same_in_a_world(profile: str, seed: int) -> None:
-    assert run_seed(seed, Campaign(profile, rules="compared", defaults=False)).verdict is None
+    assert checked_seed(seed, Campaign(profile, rules="compared", defaults=False)).verdict is Verdict.CONFORMS
 
 
 @pytest.mark.parametrize("profile", ["everything", "improvised"])
 def test_both_do_the_same_with_the_default_settings(profile: str) -> None:
-    assert run_seed(1, Campaign(profile, rules="compared", defaults=True)).verdict is None
+    assert checked_seed(1, Campaign(profile, rules="compared", defaults=True)).verdict is Verdict.CONFORMS
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -50,17 +51,17 @@ def test_a_primary_that_has_executed_more_than_it_proposed_has_room(seed: int) -
 
 def test_a_batch_that_arrives_after_its_number_became_history_is_counted_right() -> None:
     """The history subtracted bytes that it had never added."""
-    assert run_seed(880000439, Campaign(rules="compiled", defaults=False)).verdict is None
+    assert checked_seed(880000439, Campaign(rules="compiled", defaults=False)).verdict is Verdict.CONFORMS
 
 
 def test_a_proposal_behind_one_that_only_python_can_read_is_accepted_whole() -> None:
     """The compiled rules left the turn to Python half way, and the primary's pace and clock were not looked at."""
-    assert run_seed(962001029, Campaign(rules="compared")).verdict is None
+    assert checked_seed(962001029, Campaign(rules="compared")).verdict is Verdict.CONFORMS
 
 
 def test_a_batch_that_is_proposed_again_with_other_macs_is_held_as_python_holds_it() -> None:
     """Python got back the earlier form, which had the same digest and the same size."""
-    assert run_seed(57200095, Campaign("improvised", rules="compared")).verdict is None
+    assert checked_seed(57200095, Campaign("improvised", rules="compared")).verdict is Verdict.CONFORMS
 
 
 @pytest.mark.parametrize(("rules", "compiled"), [("python", 0), ("mixed", 2), ("compiled", 4), ("compared", 4)])

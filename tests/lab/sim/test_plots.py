@@ -7,11 +7,12 @@ from functools import cache
 import pytest
 
 from quorate.config import Settings
-from quorate.lab.sim.explore import Campaign, run_seed
+from quorate.lab.sim.explore import Campaign
 from quorate.lab.sim.network import two_way_cut
 from quorate.lab.sim.plan import ClientPlan, Cut, Death, Fault, Loss, NetworkPlan, Plan, TraitorPlan
 from quorate.lab.sim.profiles import PROFILES, draw_plan
 from quorate.lab.sim.world import Outcome, World
+from specification.conformance import checked_seed
 from support.samples import long_except, short_and_long
 
 SECOND = 1_000_000
@@ -22,7 +23,7 @@ PLOTS = [name for name, profile in PROFILES.items() if profile.plot is not None]
 @cache
 def outcome_of(seed: int, profile: str, replicas: int = 4) -> Outcome:
     """How the world of a seed ends. Several tests look at the same ones."""
-    return run_seed(seed, Campaign(profile, replicas)).outcome
+    return checked_seed(seed, Campaign(profile, replicas)).outcome
 
 
 def world_with(*faults: Fault, traitors: tuple[TraitorPlan, ...] = ()) -> World:

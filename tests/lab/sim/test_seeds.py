@@ -1,8 +1,12 @@
-"""Whole worlds: the same seeds every time, and a few that nobody has seen yet."""
+"""Whole worlds: the same seeds every time, and a few that nobody has seen yet. Each has to satisfy the
+judge and the specification."""
 
 from __future__ import annotations
 
 import random
+from collections import Counter
+from functools import cache
+from itertools import product
 
 import pytest
 
@@ -11,22 +15,52 @@ from quorate.lab.campaign.selection import Selection
 from quorate.lab.sim.explore import Campaign, run_seed
 from quorate.lab.sim.plan import troubles_of
 from quorate.lab.sim.profiles import MIXED, PROFILES, draw_plan
+from quorate.lab.sim.rules import RulesName
+from specification.conformance import STEPS, Checked, Verdict, checked_seed
+from support.needs import needs_native
 from support.samples import long_except
 
 CRASHES = ("", " between effects", " while writing")
+WITHOUT_PLOT = [name for name, profile in PROFILES.items() if profile.plot is None]
+WITH_RARE_STEPS = ["exile", "stuck"]
+
+checked_once = cache(checked_seed)
 
 
-def survives(seed: int, profile: str, replicas: int, defaults: bool | None = None) -> None:
-    report = run_seed(seed, Campaign(profile, replicas, defaults=defaults))
-    assert report.verdict is None, f"{report.verdict}\nrun it again: {report.command}"
-    assert report.outcome.completed > 0
+def survives(
+    seed: int, profile: str, replicas: int, defaults: bool | None = None, rules: RulesName = "python"
+) -> Checked:
+    checked = checked_once(seed, Campaign(profile, replicas, defaults=defaults, rules=rules))
+    assert checked.outcome.completed > 0
+    return checked
 
 
-@pytest.mark.parametrize("profile", [name for name, profile in PROFILES.items() if profile.plot is None])
+@pytest.mark.parametrize("profile", WITHOUT_PLOT)
 @pytest.mark.parametrize("seed", long_except(range(4), [0]))
 def test_four_replicas(profile: str, seed: int) -> None:
     """The profiles with a plot have the same seeds in `test_plots`."""
     survives(seed, profile, 4)
+
+
+@pytest.mark.slow
+def test_most_of_these_worlds_are_within_the_specification_and_all_its_steps_occur() -> None:
+    """It reuses the worlds of `test_four_replicas`, and runs more only while a rare step is missing."""
+    worlds = {profile: survives(0, profile, 4) for profile in WITHOUT_PLOT}
+    beyond = {profile for profile, checked in worlds.items() if checked.verdict is not Verdict.CONFORMS}
+    assert beyond <= {"members", "disk-space", "stuck-members", "takeovers"}
+    assert len(worlds) - len(beyond) >= 20
+    steps = sum((checked.steps for checked in worlds.values()), Counter())
+    assert steps["commit"] >= 2000
+    for seed, profile in product(range(20), WITH_RARE_STEPS):
+        if set(steps) != set(STEPS):
+            steps += survives(seed, profile, 4).steps
+    assert set(steps) == set(STEPS)
+
+
+@pytest.mark.parametrize("rules", ["python", pytest.param("compiled", marks=needs_native)])
+def test_both_cores_conform_with_the_settings_of_a_new_cluster(rules: RulesName) -> None:
+    assert Campaign("churn", defaults=True).plan(1).settings.early_proposals
+    assert survives(1, "churn", 4, defaults=True, rules=rules).steps["choose_by_rule_b"] > 0
 
 
 @pytest.mark.parametrize(
