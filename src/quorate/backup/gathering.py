@@ -10,7 +10,8 @@ from collections.abc import Iterator, Sequence
 from heapq import heappop, heappush
 from typing import Final, NamedTuple
 
-from quorate.core.ports import Service
+from quorate.contract.service import Service
+from quorate.contract.service import digest_of as digest_of
 from quorate.errors import BackupRefused
 from quorate.messages.protocol import BACKUP_PATHS_MAX
 from quorate.messages.tree import EMPTY, NodeKind, Path, child_digests, kind_of_node
@@ -91,14 +92,6 @@ class Gathering:
             self._vouched[path] = digest
             heappush(self._wanted, path)
             heappush(self._order, path)
-
-
-def digest_of(service: Service, sequence_number: int) -> bytes:
-    """Checkpoint a service's state at *sequence_number*, hash it to completion, and return the digest."""
-    digest = service.checkpoint(sequence_number)
-    while digest is None:
-        digest = service.digest(sequence_number)
-    return digest
 
 
 def nodes_of(service: Service, sequence_number: int, service_digest: bytes) -> Iterator[Node]:

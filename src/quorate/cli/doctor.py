@@ -27,7 +27,7 @@ from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
 )
-from quorate.cli.common.options import Seconds
+from quorate.cli.common.options import replica_timeout_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.reading_bar import reading_bar
@@ -79,9 +79,7 @@ _TIMEOUTS_TO_ORDER: Final = 4
     help="Add the last events of this replica's log to the bundle, without their texts; may be repeated.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@click.option(
-    "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
-)
+@replica_timeout_option
 @passphrase_option
 def doctor(
     directory: Path, backup: Path | None, bundle: Path | None, logs: tuple[Path, ...], as_json: bool, timeout: float

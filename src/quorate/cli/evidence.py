@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import sys
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import click
 
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.cli.common.directory import ClusterCommand, directory_argument
-from quorate.cli.common.options import Seconds, json_option
+from quorate.cli.common.options import json_option, replica_timeout_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import chosen_anchor, trust_options
@@ -27,10 +27,6 @@ from quorate.proofs.evidence import verify as verify_evidence
 from quorate.proofs.files import read_file, write_file
 from quorate.runtime.health.agreement import name_replicas
 from quorate.wording import printable
-
-_timeout_option: Final = click.option(
-    "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
-)
 
 
 @click.group()
@@ -83,7 +79,7 @@ def _find(directory: Path, timeout: float) -> _Findings:
 
 @evidence.command("list", cls=ClusterCommand)
 @directory_argument
-@_timeout_option
+@replica_timeout_option
 @json_option
 @passphrase_option
 def list_evidence(directory: Path, timeout: float, as_json: bool) -> None:
@@ -123,7 +119,7 @@ def list_evidence(directory: Path, timeout: float, as_json: bool) -> None:
 @evidence.command(cls=ClusterCommand)
 @directory_argument
 @click.argument("folder", type=click.Path(path_type=Path, file_okay=False))
-@_timeout_option
+@replica_timeout_option
 @json_option
 @passphrase_option
 def export(directory: Path, folder: Path, timeout: float, as_json: bool) -> None:

@@ -17,7 +17,7 @@ from quorate.admin.monitors import load_requester
 from quorate.admin.object_export import USE_A_COPY, Export, is_unchanged_during
 from quorate.backup.place import put_in_place
 from quorate.cli.common.directory import ClusterCommand, directory_argument
-from quorate.cli.common.options import Seconds, json_option
+from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
@@ -37,9 +37,6 @@ from quorate.objects.words import WORDS, parse_word
 from quorate.services.registry import has_classes
 from quorate.wording import printable
 
-_timeout_option: Final = click.option(
-    "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for an answer."
-)
 _LIMIT: Final = click.IntRange(1, PAGE_MAX)
 
 
@@ -60,7 +57,7 @@ def objects() -> None:
 @click.argument("kind", metavar="[CLASS]", required=False)
 @click.option("--after", metavar="NAME", help="Continue after this object.")
 @click.option("--limit", default=PAGE_MAX, show_default=True, type=_LIMIT, help="Maximum number of names.")
-@_timeout_option
+@timeout_option
 @json_option
 @passphrase_option
 def list_objects(
@@ -108,7 +105,7 @@ def _print_classes(classes: list[dict[str, Any]], as_json: bool) -> None:
 @click.option(
     "--limit", default=PAGE_DEFAULT, show_default=True, type=_LIMIT, help="Maximum entries or timers per page."
 )
-@_timeout_option
+@timeout_option
 @json_option
 @passphrase_option
 def show(directory: Path, kind: str, name: str, timeout: float, as_json: bool, **page: str | int | None) -> None:
@@ -145,7 +142,7 @@ def show(directory: Path, kind: str, name: str, timeout: float, as_json: bool, *
 @click.argument("method")
 @click.argument("arguments", nargs=-1)
 @receipt_option
-@_timeout_option
+@timeout_option
 @json_option
 @passphrase_option
 def call(
@@ -186,7 +183,7 @@ def call(
 @directory_argument
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option("--replace", "may_replace", is_flag=True, help="Replace FILE if it exists.")
-@_timeout_option
+@timeout_option
 @json_option
 @passphrase_option
 def export(directory: Path, file: Path, may_replace: bool, timeout: float, as_json: bool) -> None:

@@ -17,7 +17,7 @@ from quorate.backup.classes import present_version
 from quorate.backup.repair import Repaired, left_by_replicas, repair_cluster
 from quorate.backup.restore import refuse_unfinished
 from quorate.cli.common.directory import ClusterCommand, directory_argument
-from quorate.cli.common.options import Seconds
+from quorate.cli.common.options import replica_timeout_option
 from quorate.cli.common.other_results import differences_as_json, exit_if_different
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
@@ -47,9 +47,7 @@ _JOINT: Final = (
     "--from", "source", type=click.IntRange(min=0), metavar="ID", help="Give all replicas the state of this one."
 )
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@click.option(
-    "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
-)
+@replica_timeout_option
 @passphrase_option
 def repair(directory: Path, source: int | None, as_json: bool, timeout: float) -> None:
     """Repair a cluster whose replicas have diverged, because its code was not deterministic.

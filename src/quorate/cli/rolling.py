@@ -18,7 +18,7 @@ from quorate.cli.common.directory import (
     ForwardingCommand,
     directory_argument,
 )
-from quorate.cli.common.options import Seconds
+from quorate.cli.common.options import Seconds, replica_timeout_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import AsyncClient
@@ -62,9 +62,7 @@ class _MembersChanged(_RestartAborted):
     type=Seconds(),
     help="Timeout in seconds for COMMAND, and again for the replica to catch up.",
 )
-@click.option(
-    "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
-)
+@replica_timeout_option
 @click.option("--json", "as_json", is_flag=True, help="Print JSON at the end.")
 @passphrase_option
 def rolling(

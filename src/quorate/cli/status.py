@@ -21,7 +21,7 @@ from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
 )
-from quorate.cli.common.options import Seconds
+from quorate.cli.common.options import replica_timeout_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.config import ClusterConfiguration
@@ -68,9 +68,7 @@ USUAL_MAX: Final = 100
 @click.command(cls=ClusterCommand)
 @directory_argument
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@click.option(
-    "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
-)
+@replica_timeout_option
 @passphrase_option
 def status(directory: Path, as_json: bool, timeout: float) -> None:
     """Check the health of the cluster in DIRECTORY. Each replica reports its state and its connections.

@@ -137,3 +137,11 @@ class StoredTree(Protocol):
     def adopt(self, sequence_number: int) -> None:
         """Make the fetched tree the current state, and hold it as checkpoint *sequence_number* in place of all
         others."""
+
+
+def digest_of(service: Service, sequence_number: int) -> bytes:
+    """Checkpoint a service's state at *sequence_number*, hash it to completion, and return the digest."""
+    digest = service.checkpoint(sequence_number)
+    while digest is None:
+        digest = service.digest(sequence_number)
+    return digest

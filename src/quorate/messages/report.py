@@ -17,6 +17,7 @@ from quorate.messages.reasons import Code
 NORMAL: Final = "normal"
 CHANGING_VIEW: Final = "view-change"
 LOST_VOTES: Final = "lost-votes"
+"""The mode of a replica that lost its votes and cannot take part again."""
 RECOVERING: Final = "recovering"
 JOINING: Final = "joining"
 CONNECTED: Final = "connected"

@@ -21,6 +21,7 @@ from quorate.folders.folder import HasLeft, ReplicaFolder
 from quorate.folders.member_folders import enter, forget_left
 from quorate.host import system
 from quorate.host.manual import MANUAL
+from quorate.messages.report import LOST_VOTES, NORMAL
 from quorate.net.addresses import host_name
 from quorate.net.framing import results_max
 from quorate.net.links import Dialer, Identity, LinkLimits, Listener, Rate, listen
@@ -52,9 +53,6 @@ from quorate.runtime.ports import SystemClock
 from quorate.runtime.schedule import Schedule, may_be_spared
 from quorate.runtime.stopping import Stopping
 
-NORMAL: Final = "normal"
-LOST_VOTES: Final = "lost-votes"
-"""The mode of a replica that lost its votes and cannot take part again."""
 _RECOVERS: Final = "it takes part again once the others have executed its request, and a window of others after that"
 _STAYS_SILENT: Final = (
     f"it stays silent. What other replicas or a backup hold can be restored ({MANUAL}/operations/trouble.md); "

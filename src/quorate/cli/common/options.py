@@ -42,6 +42,9 @@ json_option: Final = click.option("--json", "as_json", is_flag=True, callback=_n
 timeout_option: Final = click.option(
     "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for an answer."
 )
+replica_timeout_option: Final = click.option(
+    "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
+)
 
 
 def _refuse_empty(ctx: click.Context, param: click.Parameter, path: str) -> str:

@@ -19,6 +19,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
 from quorate.cli.common.output import print_json, say
+from quorate.cli.laboratory.sim import service_option, strategies_option, without_option
 from quorate.errors import ConfigurationError
 from quorate.host import system
 from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
@@ -32,9 +33,6 @@ from quorate.lab.campaign.summary import Failure, Summary, Tally
 from quorate.lab.sim.explore import names_in
 from quorate.lab.sim.profiles import MIXED, PROFILES
 from quorate.lab.sim.rules import RULES, RULES_HELP, RulesName
-from quorate.lab.sim.switches import OFF
-from quorate.services.loading import service_named
-from quorate.services.registry import SHORT_NAMES
 from quorate.wording import counted
 
 STRATEGIES: Final = {
@@ -51,20 +49,9 @@ _REPORT_SECONDS: Final = 60.0
     "--profile", default=MIXED, show_default=True, help=f"Fault profile: all in turn, or one of {', '.join(PROFILES)}."
 )
 @click.option("--replicas", default="4,7,10", show_default=True, metavar="N,...", help="Cluster sizes, used in turn.")
-@click.option(
-    "--strategies",
-    default="",
-    metavar="NAME,...",
-    help="Strategies of the Byzantine replicas. [default: chosen by the seed]",
-)
-@click.option(
-    "--service",
-    type=service_named,
-    metavar="TEXT",
-    default="",
-    help=f"{', '.join(SHORT_NAMES)}, or your own: module or module:Class.  [default: registers]",
-)
-@click.option("--without", default="", metavar="NAME,...", help=f"Features to turn off: {', '.join(OFF)}.")
+@strategies_option
+@service_option
+@without_option
 @click.option("--scheduler", metavar="ADDRESS", help="A Dask scheduler.  [default: one on this machine]")
 @click.option("--rules", type=click.Choice(RULES), metavar="NAME", default="python", help=RULES_HELP)
 @click.option("--jobs", type=click.IntRange(min=1), help="Number of local workers. [default: one per core]")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections import Counter
 from pathlib import Path
-from typing import NamedTuple, NoReturn
+from typing import Final, NamedTuple, NoReturn
 
 import click
 import msgspec
@@ -30,26 +30,32 @@ from quorate.services.loading import service_named
 from quorate.services.registry import SHORT_NAMES
 from quorate.wording import counted
 
-
-@click.command()
-@click.option("--seeds", metavar="A:B", help="Seed range, excluding B. [default: 0:100]")
-@click.option("--seed", type=int, help="Run only this seed.")
-@click.option("--replicas", default=4, show_default=True, help="Number of replicas.")
-@click.option("--profile", default=MIXED, show_default=True, help=f"Fault profile: {', '.join([MIXED, *PROFILES])}.")
-@click.option(
+strategies_option: Final = click.option(
     "--strategies",
     default="",
     metavar="NAME,...",
     help="Strategies of the Byzantine replicas. [default: chosen by the seed]",
 )
-@click.option(
+service_option: Final = click.option(
     "--service",
     type=service_named,
     metavar="TEXT",
     default="",
     help=f"{', '.join(SHORT_NAMES)}, or your own: module or module:Class.  [default: registers]",
 )
-@click.option("--without", default="", metavar="NAME,...", help=f"Features to turn off: {', '.join(OFF)}.")
+without_option: Final = click.option(
+    "--without", default="", metavar="NAME,...", help=f"Features to turn off: {', '.join(OFF)}."
+)
+
+
+@click.command()
+@click.option("--seeds", metavar="A:B", help="Seed range, excluding B. [default: 0:100]")
+@click.option("--seed", type=int, help="Run only this seed.")
+@click.option("--replicas", default=4, show_default=True, help="Number of replicas.")
+@click.option("--profile", default=MIXED, show_default=True, help=f"Fault profile: {', '.join([MIXED, *PROFILES])}.")
+@strategies_option
+@service_option
+@without_option
 @click.option(
     "--reads", type=click.Choice(["on", "off"]), help="Turn the read-only path on or off. [default: chosen by the seed]"
 )

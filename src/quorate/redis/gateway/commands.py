@@ -97,12 +97,8 @@ def _answer_hello(session: Session, roster: Roster, arguments: list[bytes]) -> b
             case _:
                 return replies.error(b"ERR Syntax error in HELLO option '%b'" % option)
     if credentials is not None:
-        user = roster.users.find(*credentials)
-        if user is None:
-            return _WRONG_PASSWORD
-        if session.tracking is not None and user.name != session.user.name:
-            return _USER_TRACKS
-        session.become(user)
+        if (answer := _answer_auth(session, roster, [b"AUTH", *credentials])) != replies.OK:
+            return answer
     elif not session.is_authenticated:
         return _HELLO_WITHOUT_AUTH
     session.name, session.protocol = name, protocol

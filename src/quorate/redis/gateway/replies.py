@@ -7,9 +7,11 @@ from typing import Final
 
 from quorate.messages.legacy import legacy_code
 from quorate.messages.reasons import Code
+from quorate.redis.engine.reply import OK as OK
+from quorate.redis.engine.reply import bulk as bulk
+from quorate.redis.engine.reply import integer as integer
 from quorate.redis.engine.reply import lines as lines
 
-OK: Final = b"+OK\r\n"
 QUEUED: Final = b"+QUEUED\r\n"
 RESET: Final = b"+RESET\r\n"
 
@@ -22,16 +24,6 @@ _LAST_ERROR_BYTES: Final = 128
 def error(text: bytes) -> bytes:
     """Encode an error. *text* starts with its code, such as `ERR`. As in Redis, line breaks become spaces."""
     return b"-%b\r\n" % text.strip(b"\r\n").replace(b"\r", b" ").replace(b"\n", b" ")
-
-
-def integer(value: int) -> bytes:
-    """Encode an integer."""
-    return b":%d\r\n" % value
-
-
-def bulk(value: bytes) -> bytes:
-    """Encode a bulk string."""
-    return b"$%d\r\n%b\r\n" % (len(value), value)
 
 
 def verbatim(value: bytes, protocol: int) -> bytes:

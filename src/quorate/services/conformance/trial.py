@@ -8,7 +8,7 @@ from typing import Any
 
 from quorate.contract.budget import new_budget
 from quorate.contract.hooks import hooks_of
-from quorate.core.ports import Service
+from quorate.contract.service import Service, digest_of
 from quorate.messages.tree import Path
 from quorate.services.conformance.plan import Finding, Plan, Transcript, new_service
 from quorate.services.conformance.walk import BadNode, leaves_of
@@ -105,14 +105,14 @@ class Trial:
     def _take_checkpoint(self, service: Service, index: int) -> None:
         # Reserve three numbers: for the checkpoint itself, for the check after queries, and for that after a revert.
         number = 3 * (index + 1)
-        digest = self._ask(index, _checkpoint, service, number)
+        digest = self._ask(index, digest_of, service, number)
         if len(digest) != 32:
             raise self._fail(index, f"a checkpoint digest has 32 bytes, not {len(digest)}")
         self.transcript.digests[index] = digest
         self._held.append(_Held(index, number, digest, self._leaves(service, index, number, digest)))
         for step in self._plan.steps[max(index + 1 - _QUERIED, 0) : index + 1]:
             self._ask(index, service.query, step.operation, self._contexts[index])
-        if self._ask(index, _checkpoint, service, number + 1) != digest:
+        if self._ask(index, digest_of, service, number + 1) != digest:
             self._find(index, "a checkpoint after queries alone has another digest")
 
     def _leaves(self, service: Service, index: int, number: int, digest: bytes) -> dict[Path, bytes]:
@@ -146,7 +146,7 @@ class Trial:
         self._leaves(service, held.index, held.number, held.digest)
         if service.next_deadline() != self.transcript.deadlines[held.index]:
             self._find(held.index, "an instance that installs the checkpoint after it has another deadline")
-        if _checkpoint(service, held.number + 1) != held.digest:
+        if digest_of(service, held.number + 1) != held.digest:
             self._find(held.index, "an instance that installs the checkpoint after it has another digest")
         return service
 
@@ -159,7 +159,7 @@ class Trial:
         self._ask(held.index, service.revert)
         if service.next_deadline() != self.transcript.deadlines[held.index]:
             self._find(held.index, "revert to the checkpoint after it gives another deadline")
-        if _checkpoint(service, held.number + 2) != held.digest:
+        if digest_of(service, held.number + 2) != held.digest:
             self._find(held.index, "revert to the checkpoint after it gives another digest")
 
     def _follow(self, service: Service, held: _Held) -> None:
@@ -211,14 +211,6 @@ class Trial:
             if self._leaves(service, held.index, held.number, held.digest) != held.leaves:
                 self._find(held.index, "release changes a checkpoint that was to be kept")
         self._leaves(service, last.index, last.number + 1, last.digest)
-
-
-def _checkpoint(service: Service, number: int) -> bytes:
-    """Take a checkpoint and wait for its digest."""
-    digest = service.checkpoint(number)
-    while digest is None:
-        digest = service.digest(number)
-    return digest
 
 
 def _difference(earlier: dict[Path, bytes], later: dict[Path, bytes]) -> dict[Path, bytes]:
