@@ -75,20 +75,27 @@ def new_folder(path: Path, last: str) -> Iterator[Path]:
 
     An existing empty folder is filled, not replaced: it may be a mount point, or the only place that this user may
     write to. Entries then move one by one, and the one named *last* moves last, as programs recognise a cluster by it.
+    Raises ConfigurationError in place of any OSError, also of the block.
     """
-    exists = path.is_dir()
-    place = path if exists else path.absolute().parent
-    place.mkdir(parents=True, exist_ok=True)
-    temporary = Path(tempfile.mkdtemp(prefix=f".{path.name}-", dir=place))
     try:
-        yield temporary
-        if exists:
-            _move_content(temporary, path, last)
-        else:
-            temporary.rename(path)  # fails if a non-empty folder has appeared there
-    except BaseException:
-        shutil.rmtree(temporary, ignore_errors=True)
-        raise
+        exists = path.is_dir()
+        place = path if exists else path.absolute().parent
+        place.mkdir(parents=True, exist_ok=True)
+        temporary = Path(tempfile.mkdtemp(prefix=f".{path.name}-", dir=place))
+        try:
+            yield temporary
+            if exists:
+                _move_content(temporary, path, last)
+            else:
+                temporary.rename(path)  # fails if a non-empty folder has appeared there
+        except BaseException:
+            shutil.rmtree(temporary, ignore_errors=True)
+            raise
+        with suppress(PermissionError):  # a folder that may be written but not read cannot be synced
+            sync_folder(place)
+    except OSError as error:
+        why = error.strerror or error
+        raise ConfigurationError(f"{path} could not be made: {why}; choose a place that you may write to") from error
 
 
 def _move_content(temporary: Path, path: Path, last: str) -> None:

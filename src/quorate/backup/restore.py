@@ -173,24 +173,17 @@ class Restorer:
     ) -> Restored:
         if wanted.passphrase is not None:
             self._passphrase_of = lambda _: wanted.passphrase or ""
-        changed = directory if directory.is_dir() else directory.absolute().parent
-        try:
-            with new_folder(directory, last=CLIENT_FOLDER) as temporary:
-                service = self._anchor.configuration.service
-                made = create_cluster(temporary, wanted.addresses, service, wanted.settings, wanted.passphrase)
-                restored = self._begin(made, replace(made.configuration, restored=True), summary, state)
-                _write_configuration(restored.cluster)
-                for path in (folder / REPLICA_FILE for folder in made.replicas() if wanted.is_frozen):
-                    replace_file(path, path.read_text() + _FROZEN.format(state.tables.time), 0o644)
-                if old is not None:
-                    trust.hand_over(made, old, wanted.passphrase)
-                has_new_authority = trust.believe_too(made, self._authorities())
-                sync_all(made.path)
-            sync_folder(changed)
-        except OSError as error:
-            raise ConfigurationError(
-                f"{directory} could not be made: {error.strerror or error}; choose a place that you may write to"
-            ) from error
+        with new_folder(directory, last=CLIENT_FOLDER) as temporary:
+            service = self._anchor.configuration.service
+            made = create_cluster(temporary, wanted.addresses, service, wanted.settings, wanted.passphrase)
+            restored = self._begin(made, replace(made.configuration, restored=True), summary, state)
+            _write_configuration(restored.cluster)
+            for path in (folder / REPLICA_FILE for folder in made.replicas() if wanted.is_frozen):
+                replace_file(path, path.read_text() + _FROZEN.format(state.tables.time), 0o644)
+            if old is not None:
+                trust.hand_over(made, old, wanted.passphrase)
+            has_new_authority = trust.believe_too(made, self._authorities())
+            sync_all(made.path)
         return restored._replace(cluster=restored.cluster._replace(path=directory), has_new_authority=has_new_authority)
 
     def into_cluster(self, directory: FilePath, may_replace: bool) -> Restored:

@@ -220,12 +220,7 @@ def create_cluster(
     )
     cluster = ClusterFolder(directory, configuration)
     _refuse_existing(directory)
-    try:
-        _make_whole(cluster, [*seeds, *clients.values()], passphrase)
-    except OSError as error:
-        raise ConfigurationError(
-            f"{directory} could not be made: {error.strerror or error}; choose a place that you may write to"
-        ) from error
+    _make_whole(cluster, [*seeds, *clients.values()], passphrase)
     return cluster
 
 
@@ -246,16 +241,11 @@ def create_client(
     text = render_configuration(msgspec.structs.replace(configuration, clients=(entry,)))
 
     _refuse_existing(folder)
-    try:
-        with new_folder(folder, last=CLUSTER_FILE) as temporary:
-            write_new(temporary / KEY_FILE, render_key(seed, passphrase, new_salt()), 0o600)
-            write_new(temporary / CLUSTER_FILE, text, 0o644)
-            if certify is not None:
-                certify(temporary, key_pair)
-    except OSError as error:
-        raise ConfigurationError(
-            f"{folder} could not be made: {error.strerror or error}; choose a place that you may write to"
-        ) from error
+    with new_folder(folder, last=CLUSTER_FILE) as temporary:
+        write_new(temporary / KEY_FILE, render_key(seed, passphrase, new_salt()), 0o600)
+        write_new(temporary / CLUSTER_FILE, text, 0o644)
+        if certify is not None:
+            certify(temporary, key_pair)
     return entry
 
 

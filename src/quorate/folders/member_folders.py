@@ -82,16 +82,10 @@ def _with_new_key(folder: Path, passphrase: str | None, last: str) -> Iterator[t
     if not is_free(folder):
         raise ConfigurationError(f"{folder} exists and is not an empty folder; choose another, or remove it yourself")
     seed = secrets.token_bytes(SEED_BYTES)
-    try:
-        with new_folder(folder, last) as temporary:
-            write_new(temporary / KEY_FILE, render_key(seed, passphrase, new_salt()), 0o600)
-            yield temporary, KeyPair(seed)
-            sync_folder(temporary)
-        sync_folder(folder.absolute().parent)
-    except OSError as error:
-        raise ConfigurationError(
-            f"{folder} could not be made: {error.strerror or error}; choose a place that you may write to"
-        ) from error
+    with new_folder(folder, last) as temporary:
+        write_new(temporary / KEY_FILE, render_key(seed, passphrase, new_salt()), 0o600)
+        yield temporary, KeyPair(seed)
+        sync_folder(temporary)
 
 
 def _render_member(member: Member) -> str:
