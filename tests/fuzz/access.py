@@ -61,7 +61,7 @@ def step(tables: ReplicatedTables, request: Request, number: int) -> None:
         verdict, gone = tables.change_access(request, number, ROOM)
         assert sum(len(result or b"") for result in verdict.results) <= ROOM
         assert verdict.outcome != Outcome.EXECUTED or may_administer
-        assert not any(tables.last_opening(client) for client in gone)
+        assert tables.snapshot().rows.keys().isdisjoint(gone)
         if not may_administer:
             assert (verdict.is_new, verdict.results, tables.access.encode()) == (False, (), before)
     else:

@@ -15,9 +15,9 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import astuple, replace
 
-from quorate.errors import MalformedMessage
 from quorate.messages.access import Accepted, AccessResult, Audited, PermitAction, Proposals, Proposed, Refused
 from quorate.messages.approvals import OPEN_MAX, PROPOSAL_SECONDS, AuditEntry, Proposal
+from quorate.messages.codec import decode_as
 
 SECOND: Final = 1_000_000
 OPEN_BYTES_MAX: Final = 64 << 10
@@ -178,10 +178,8 @@ class Approvals:
 
     def restore(self, encoded: bytes) -> None:
         """Load the output of `encode`. Raises MalformedMessage."""
-        try:
-            self._put(msgspec.msgpack.decode(encoded, type=_Rows) if encoded else _Rows())
-        except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise MalformedMessage(f"not an approvals table: {error}") from None
+        decode = msgspec.msgpack.Decoder(_Rows).decode
+        self._put(decode_as(decode, encoded, "an approvals table") if encoded else _Rows())
 
     def _keep(self, proposals: list[Proposal]) -> None:
         self._put(replace(self._rows, proposals=tuple(one for one in proposals if one.approvers)))

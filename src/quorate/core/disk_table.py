@@ -10,7 +10,7 @@ from msgspec import Meta, Struct
 
 from quorate.contract.headroom import NO_LIMIT, Headroom, new_headroom
 from quorate.core.quorum import quorums_of
-from quorate.errors import MalformedMessage
+from quorate.messages.codec import DECODE_ERRORS, decode_as
 from quorate.messages.protocol import Natural, Request
 
 NEW_CLUSTER_BATCHES: Final = 1024
@@ -46,16 +46,13 @@ def report_in(request: Request) -> DiskReport | None:
         return None
     try:
         return msgspec.msgpack.decode(request.operations[0], type=DiskReport)
-    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
+    except DECODE_ERRORS:
         return None
 
 
 def decode_table(encoded: bytes) -> tuple[dict[bytes, DiskRow], int]:
     """The rows of an encoded table, and its `grown`. Raises MalformedMessage."""
-    try:
-        return _decode_table(encoded) if encoded else ({}, 0)
-    except msgspec.DecodeError as error:
-        raise MalformedMessage(f"not a table of disk reports: {error}") from None
+    return decode_as(_decode_table, encoded, "a table of disk reports") if encoded else ({}, 0)
 
 
 class DiskTable:

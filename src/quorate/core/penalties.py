@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from quorate.core.agreed_time import SECOND
-from quorate.errors import MalformedMessage
+from quorate.messages.codec import decode_as
 
 FIRST_SUSPENSION: Final = 5 * 60 * SECOND
 SUSPENSION_MAX: Final = 24 * 3600 * SECOND
@@ -90,10 +90,8 @@ class Penalties:
 
     def restore(self, encoded: bytes) -> None:
         """Load the output of `encode`. Raises MalformedMessage."""
-        try:
-            self.rows = msgspec.msgpack.decode(encoded, type=dict[bytes, Penalty]) if encoded else {}
-        except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise MalformedMessage(f"not a table of penalties: {error}") from None
+        decode = msgspec.msgpack.Decoder(dict[bytes, Penalty]).decode
+        self.rows = decode_as(decode, encoded, "a table of penalties") if encoded else {}
 
 
 def includes(suspended: Collection[str], methods: Iterable[str]) -> bool:

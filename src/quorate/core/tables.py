@@ -32,6 +32,7 @@ from quorate.messages.access import (
     Refused,
     encode_access,
 )
+from quorate.messages.codec import decode_as
 from quorate.messages.digests import WHOLE_BYTES_MAX, encoded_bytes, reply_digest, results_bytes
 from quorate.messages.protocol import REQUESTS_MAX, ClientId, Digest, Natural, Outcome, Request
 
@@ -230,11 +231,6 @@ class ReplicatedTables:
     def session_count(self) -> int:
         """How many sessions are open."""
         return sum(len(row.sessions) for row in self._rows.values())
-
-    def last_opening(self, client: bytes) -> SessionRow | None:
-        """The last request of the client's session 0: it opened a session or changed the access table."""
-        row = self._rows.get(client)
-        return None if row is None else row.opening
 
     def judge(self, request: Request) -> Verdict:
         """EXEC-2: whether a request of an open session is to be executed. If not, the verdict says how it is
@@ -455,7 +451,4 @@ def encode_snapshot(snapshot: TablesSnapshot) -> bytes:
 
 def decode_snapshot(data: bytes) -> TablesSnapshot:
     """Decode a snapshot. Raises MalformedMessage."""
-    try:
-        return msgspec.msgpack.decode(data, type=TablesSnapshot)
-    except msgspec.DecodeError as error:
-        raise MalformedMessage(f"not the tables of a checkpoint: {error}") from None
+    return decode_as(msgspec.msgpack.Decoder(TablesSnapshot).decode, data, "the tables of a checkpoint")

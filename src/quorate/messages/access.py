@@ -16,6 +16,7 @@ from msgspec import Meta, Struct
 
 from quorate.errors import MalformedMessage
 from quorate.messages.approvals import ApprovalCount, AuditEntry, Lifetime, Proposal
+from quorate.messages.codec import DECODE_ERRORS, decode_as
 from quorate.messages.members import EncodedMembership
 from quorate.messages.protocol import ClientId, Natural
 
@@ -249,7 +250,6 @@ class Audited(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
 
 AccessResult = Accepted | Refused | Listed | Proposed | Proposals | Audited
 
-_ERRORS: Final = (msgspec.DecodeError, RecursionError, UnicodeDecodeError)
 _operations: msgspec.msgpack.Decoder[AccessOperation] = msgspec.msgpack.Decoder(AccessOperation)
 _results: msgspec.msgpack.Decoder[AccessResult] = msgspec.msgpack.Decoder(AccessResult)
 _tables: msgspec.msgpack.Decoder[tuple[AccessRow, ...]] = msgspec.msgpack.Decoder(tuple[AccessRow, ...])
@@ -286,22 +286,16 @@ def decode_operation(data: bytes) -> AccessOperation:
     """Decode an administrative operation. Raises MalformedMessage."""
     try:
         return _operations.decode(data)
-    except _ERRORS as error:
+    except DECODE_ERRORS as error:
         # The message enters the replicated state, so it must not depend on a library's version.
         raise MalformedMessage(NO_OPERATION) from error
 
 
 def decode_result(data: bytes) -> AccessResult:
     """Decode the result of an administrative operation. Raises MalformedMessage."""
-    try:
-        return _results.decode(data)
-    except _ERRORS as error:
-        raise MalformedMessage(f"not a result of the access table: {error}") from None
+    return decode_as(_results.decode, data, "a result of the access table")
 
 
 def decode_rows(data: bytes) -> tuple[AccessRow, ...]:
     """Decode the rows of an access table. Raises MalformedMessage."""
-    try:
-        return _tables.decode(data)
-    except _ERRORS as error:
-        raise MalformedMessage(f"not an access table: {error}") from None
+    return decode_as(_tables.decode, data, "an access table")

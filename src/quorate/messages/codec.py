@@ -8,7 +8,8 @@ written in more than one way, as msgpack has longer forms of small numbers.
 
 from __future__ import annotations
 
-from typing import Annotated, Final
+from collections.abc import Callable
+from typing import Annotated, Final, TypeVar
 
 import msgspec
 from msgspec import Meta, Struct
@@ -31,7 +32,16 @@ _encoder = msgspec.msgpack.Encoder()
 _message_decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
 _envelope_decoder = msgspec.msgpack.Decoder(Envelope)
 _batch_decoder = msgspec.msgpack.Decoder(Batch)
-_ERRORS: Final = (msgspec.DecodeError, RecursionError, UnicodeDecodeError)
+DECODE_ERRORS: Final = (msgspec.DecodeError, RecursionError, UnicodeDecodeError)
+_Decoded = TypeVar("_Decoded")
+
+
+def decode_as(decode: Callable[[bytes], _Decoded], data: bytes, what: str) -> _Decoded:
+    """Decode *data*, or raise a MalformedMessage that names *what* was expected."""
+    try:
+        return decode(data)
+    except DECODE_ERRORS as error:
+        raise MalformedMessage(f"not {what}: {error}") from None
 
 
 def encode(message: Message) -> bytes:
@@ -43,10 +53,7 @@ def encode(message: Message) -> bytes:
 
 def decode(payload: bytes) -> Message:
     """Decode a message. Raises MalformedMessage."""
-    try:
-        return _message_decoder.decode(payload)
-    except _ERRORS as error:
-        raise MalformedMessage(f"not a message: {error}") from None
+    return decode_as(_message_decoder.decode, payload, "a message")
 
 
 def encode_envelope(envelope: Envelope) -> bytes:
@@ -56,10 +63,7 @@ def encode_envelope(envelope: Envelope) -> bytes:
 
 def decode_envelope(frame: bytes) -> Envelope:
     """Decode a frame's envelope. Raises MalformedMessage."""
-    try:
-        return _envelope_decoder.decode(frame)
-    except _ERRORS as error:
-        raise MalformedMessage(f"not an envelope: {error}") from None
+    return decode_as(_envelope_decoder.decode, frame, "an envelope")
 
 
 def without_attachments(frame: bytes) -> bytes:
@@ -82,7 +86,4 @@ def batch_bytes(batch: Batch) -> int:
 
 def decode_batch(data: bytes) -> Batch:
     """Decode a batch. Raises MalformedMessage."""
-    try:
-        return _batch_decoder.decode(data)
-    except _ERRORS as error:
-        raise MalformedMessage(f"not a batch: {error}") from None
+    return decode_as(_batch_decoder.decode, data, "a batch")

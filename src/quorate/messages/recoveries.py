@@ -3,12 +3,11 @@ that recovers and with its signature. The request's timestamp is the counter of 
 
 from __future__ import annotations
 
-from typing import Final
-
 import msgspec
 from msgspec import Struct
 
 from quorate.errors import MalformedMessage
+from quorate.messages.codec import DECODE_ERRORS, decode_as
 from quorate.messages.protocol import REPLICAS_MAX, Half, Natural, ReplicaId, Request
 
 
@@ -39,7 +38,6 @@ class Recovery(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
     """The agreed time of that execution."""
 
 
-_ERRORS: Final = (msgspec.DecodeError, RecursionError, UnicodeDecodeError)
 _operations: msgspec.msgpack.Decoder[Recover | RecoverLater] = msgspec.msgpack.Decoder(Recover | RecoverLater)
 _tables: msgspec.msgpack.Decoder[tuple[Recovery, ...]] = msgspec.msgpack.Decoder(tuple[Recovery, ...])
 
@@ -56,7 +54,7 @@ def half_of(request: Request, configuration: int = 0) -> bytes | None:
         return None
     try:
         operation = _operations.decode(request.operations[0])
-    except _ERRORS:
+    except DECODE_ERRORS:
         return None
     if isinstance(operation, RecoverLater):
         return operation.half if 0 < operation.configuration == configuration else None
@@ -70,10 +68,7 @@ def encode_recoveries(rows: tuple[Recovery, ...]) -> bytes:
 
 def decode_recoveries(data: bytes) -> tuple[Recovery, ...]:
     """Decode the recovery table. Raises MalformedMessage."""
-    try:
-        rows = _tables.decode(data) if data else ()
-    except _ERRORS as error:
-        raise MalformedMessage(f"not a table of recoveries: {error}") from None
+    rows = decode_as(_tables.decode, data, "a table of recoveries") if data else ()
     if len(rows) > REPLICAS_MAX:
         raise MalformedMessage("more recoveries than replicas")
     return rows

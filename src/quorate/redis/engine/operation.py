@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Annotated, ClassVar, Literal, TypeVar
+from typing import Annotated, ClassVar, Literal
 
 import msgspec
 
 from quorate import features
 from quorate.errors import MalformedMessage
+from quorate.messages.codec import decode_as
 
 DATABASES = 16
 """The number of databases, as in a Redis server with default settings."""
@@ -196,7 +197,6 @@ Question = Versions | Messages | Tails | Changes | Turn
 """The read-only queries that a gateway makes for itself."""
 Operation = Pipeline | Transaction | Question | Track | Waiting | Leave
 
-Result = TypeVar("Result")
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode: Callable[[bytes], Operation | Sourced] = msgspec.msgpack.Decoder(Operation | Sourced).decode
@@ -258,14 +258,6 @@ def no_operation(error: Exception, state_format: int) -> MalformedMessage:
     return MalformedMessage(f"not a Redis operation: {reason}")
 
 
-def _read(decode: Callable[[bytes], Result], result: bytes, what: str) -> Result:
-    """Decode a result, or raise a MalformedMessage that names *what* was expected."""
-    try:
-        return decode(result)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise MalformedMessage(f"not {what}: {error}") from None
-
-
 def encode_versions(versions: list[int]) -> bytes:
     """Encode the result of a `Versions` operation."""
     return _encode(versions)
@@ -273,7 +265,7 @@ def encode_versions(versions: list[int]) -> bytes:
 
 def decode_versions(result: bytes) -> list[int]:
     """Decode the result of a `Versions` operation. Raises MalformedMessage."""
-    return _read(_decode_versions, result, "a list of versions")
+    return decode_as(_decode_versions, result, "a list of versions")
 
 
 def encode_heard(heard: Heard) -> bytes:
@@ -285,7 +277,7 @@ def encode_heard(heard: Heard) -> bytes:
 
 def decode_heard(result: bytes) -> Heard:
     """Decode the result of a `Messages` operation. Raises MalformedMessage."""
-    return _read(_decode_heard, result, "a list of messages")
+    return decode_as(_decode_heard, result, "a list of messages")
 
 
 def encode_tails(ids: list[bytes]) -> bytes:
@@ -295,7 +287,7 @@ def encode_tails(ids: list[bytes]) -> bytes:
 
 def decode_tails(result: bytes) -> list[bytes]:
     """Decode the result of a `Tails` operation. Raises MalformedMessage."""
-    return _read(_decode_tails, result, "a list of ids")
+    return decode_as(_decode_tails, result, "a list of ids")
 
 
 def encode_changed(changed: Changed) -> bytes:
@@ -305,7 +297,7 @@ def encode_changed(changed: Changed) -> bytes:
 
 def decode_changed(result: bytes) -> Changed:
     """Decode the result of a `Changes` operation. Raises MalformedMessage."""
-    return _read(_decode_changed, result, "a list of changes")
+    return decode_as(_decode_changed, result, "a list of changes")
 
 
 def encode_position(position: int) -> bytes:
@@ -315,4 +307,4 @@ def encode_position(position: int) -> bytes:
 
 def decode_position(result: bytes) -> int:
     """Decode the result of a `Track` operation. Raises MalformedMessage."""
-    return _read(_decode_position, result, "a number")
+    return decode_as(_decode_position, result, "a number")
