@@ -145,6 +145,14 @@ def all_is_large(message: StatePieces, attached: tuple[bytes, ...]) -> tuple[Sta
     return StatePieces(message.sequence_number, ((*nodes[0], PARTS),), message.replica), (b"x" * 320,)
 
 
+def a_piece_too_many(message: StatePieces, attached: tuple[bytes, ...]) -> tuple[StatePieces, tuple[bytes, ...]]:
+    return message, (*attached, b"x")
+
+
+def two_are_large(message: StatePieces, attached: tuple[bytes, ...]) -> tuple[StatePieces, tuple[bytes, ...]]:
+    return StatePieces(message.sequence_number, ((0, PARTS), (1, PARTS)), message.replica), (b"x" * 64,) * 2
+
+
 def test_st_6_large_nodes_come_from_several_peers(laggard: Linked) -> None:
     assert milliseconds_to_fetch(laggard) <= 2000
     parts = {
@@ -157,7 +165,7 @@ def ends(message: StatePieces) -> list[tuple[int, ...]]:
     return [path[-2:] for path in message.paths]
 
 
-@pytest.mark.parametrize("lie", [wrong_parts, wrong_list, all_is_large])
+@pytest.mark.parametrize("lie", [wrong_parts, wrong_list, all_is_large, a_piece_too_many, two_are_large])
 def test_st_6_a_liar_only_delays(laggard: Linked, lie: Lie) -> None:
     laggard.lies = {0: lie}
     assert milliseconds_to_fetch(laggard) <= 5000

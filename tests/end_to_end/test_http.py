@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import resource
 import shutil
 import signal
@@ -112,6 +113,7 @@ def test_errors_can_be_told_apart_and_change_nothing(web):
         ("bad-request", "[" * 100_000, {}),
         ("bad-request", '{"amount": NaN}', {}),
         ("bad-request", one, {"idempotency-key": "k" * 256}),
+        ("bad-request", one, {"idempotency-key": "k", "quorate-keep": "9999999"}),
         ("too-large", one + " " * (1 << 20), {}),
         ("not-json", one, {"content-type": "text/plain"}),
         ("forbidden", one, {"origin": "https://other.example"}),
@@ -120,6 +122,7 @@ def test_errors_can_be_told_apart_and_change_nothing(web):
     ]:
         assert problem(web.post("/Purse/e/add", content=body, headers=JSON | headers)) == expected
     assert problem(web.get("/Purse/e/add?amount=1")) == "method-not-allowed"
+    assert problem(web.post("/Purse/e/add?amount=1", json={"amount": 1})) == "bad-request"
     for path in ("/", "/Bag/e/add", "/Purse/e/steal", "/Purse/e/*delete"):
         assert problem(web.post(path)) == "not-found"
     assert web.get("/Purse/e/echo").json()["result"][0] == "0"
@@ -214,6 +217,59 @@ def test_a_connection_beyond_a_limit_is_closed(web, monkeypatch, limit):
             running.should_exit = True
 
     asyncio.run(run())
+
+
+@pytest.mark.parametrize(
+    "sent",
+    [
+        b"\x16\x03\x01 no HTTP\r\n\r\n",
+        b"CONNECT localhost:1 HTTP/1.1\r\nHost: localhost\r\n\r\n",
+        b"GET /openapi.json HTTP/1.1\r\nHost: localhost\r\n" + b"A: b\r\n" * server.HEADERS_MAX + b"\r\n",
+        b"GET /openapi.json HTTP/1.1\r\nHost: other.example\r\n\r\n" * 2,
+    ],
+    ids=["no HTTP", "CONNECT", "many headers", "a stranger's pipeline"],
+)
+def test_what_the_parser_refuses_ends_the_connection(web, sent):
+    with socket.create_connection((web.base_url.host, web.base_url.port), 60) as connection:
+        connection.sendall(sent)
+        with connection.makefile("rb") as answer:
+            assert answer.read().startswith(b"HTTP/1.1 400 ")
+    assert web.get("/openapi.json").is_success
+
+
+def test_a_caller_that_leaves_during_its_body_calls_nothing(web):
+    async def run():
+        async with quorate.connect("data", wait_seconds=0) as cluster:
+            await Gateway(cluster, authenticate=False)(scope, received.get, sent.put)
+        return (await sent.get())["status"]
+
+    scope = {"type": "http", "method": "POST", "path": "/quorate.Counter/left/add", "query_string": b"", "headers": []}
+    received, sent = asyncio.Queue(), asyncio.Queue()
+    received.put_nowait({"type": "http.request", "more_body": True})
+    received.put_nowait({"type": "http.disconnect"})
+    assert asyncio.run(run()) == 400
+    assert web.get("/quorate.Counter/left/value").json() == {"result": 0}
+
+
+@pytest.mark.parametrize("options", [{"token": ""}, {"token": "secret", "authenticate": False}], ids=str)
+def test_a_token_that_would_protect_nothing_is_refused(options):
+    with pytest.raises(ValueError, match="a token cannot be empty, or be combined"):
+        Gateway(None, **options)
+
+
+def test_a_cluster_of_an_older_format_is_told_to_upgrade(start_cluster, tmp_path):
+    async def run():
+        async with quorate.connect(cluster.directory, wait_seconds=60) as connected:
+            transport = httpx.ASGITransport(Gateway(connected, authenticate=False))
+            async with httpx.AsyncClient(transport=transport, base_url="http://app.example") as client:
+                return await client.get("/openapi.json"), await client.post("/quorate.Counter/n/add")
+
+    create_for_up(directory := tmp_path / "older", ("--service", "objects", "--replicas", "1"))
+    for path in directory.glob("*/cluster.toml"):
+        path.write_text(re.sub(r"(?m)^state_format = \d+", "state_format = 4", path.read_text()))
+    cluster = start_cluster(directory=directory, with_redis=False).wait_until_up()
+    for response in asyncio.run(run()):
+        assert (problem(response), "quorate upgrade" in response.json()["detail"]) == ("unavailable", True)
 
 
 H2C = {"connection": "Upgrade, HTTP2-Settings", "upgrade": "h2c", "http2-settings": "AAMAAABk"}

@@ -7,6 +7,7 @@ import pytest
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import Settings
 from quorate.core.access import AccessTable
+from quorate.core.approvals import PERMITS_MAX
 from quorate.core.effects import CloseLinks, Effect, SendReply
 from quorate.core.ports import Context
 from quorate.core.tables import ReplicatedTables, decode_snapshot, encode_snapshot
@@ -18,10 +19,13 @@ from quorate.messages.access import (
     AccessOperation,
     AccessResult,
     AddClient,
+    AssignOwner,
+    CancelChange,
     Grant,
     ListClients,
     Listed,
     Mark,
+    PermitAction,
     Refused,
     RevokeClient,
     decode_result,
@@ -415,6 +419,26 @@ def test_the_table_is_bounded_in_bytes_too() -> None:
     assert 0 < number < CLIENTS_MAX - 1
     assert len(table.encode()) <= ACCESS_BYTES_MAX
     assert isinstance(table.execute(encode_access(RevokeClient(b"%032d" % 0)), 2**63), Accepted)
+
+
+def test_what_names_nobody_and_nothing_is_refused_and_changes_no_table() -> None:
+    group = group_with_newcomer()
+    before = group.core(0).tables.access.encode()
+    refusals = {
+        AssignOwner((key_of(group, ORDINARY), key_of(group, NEW)), "oslo"): "there is no client with this key",
+        AddClient(Grant(key_pair(1).public_key, "replica")): "this key is a replica's: make another",
+        CancelChange(1): "this change is not under way",
+    }
+    assert administer(group, 1, *refusals) == list(map(Refused, refusals.values()))
+    assert group.core(0).tables.access.encode() == before
+
+
+def test_unused_permits_are_bounded() -> None:
+    group = Group(4)
+    permits = [PermitAction(key_of(group, ORDINARY), f"FLUSHDB {number}") for number in range(PERMITS_MAX + 1)]
+    *granted, last = (administer(group, timestamp, permit)[0] for timestamp, permit in enumerate(permits, 1))
+    assert {type(result) for result in granted} == {Accepted}
+    assert last == Refused(f"{PERMITS_MAX} permits are unused: use one, or wait until one expires")
 
 
 def test_the_same_grant_again_is_no_mistake() -> None:
