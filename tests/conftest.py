@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from compileall import compile_dir
 from pathlib import Path
+from types import BuiltinFunctionType
 from typing import Final
 
 import pytest
@@ -20,6 +21,7 @@ import quorate
 from quorate import native
 from quorate.config import Settings
 from quorate.folders.folder import ClusterFolder, create_cluster
+from quorate.objects.code import agreed_values, interception
 from support.deadlines import scaled
 
 pytest_plugins = ["support.tiers", "support.forking"]
@@ -72,6 +74,25 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     skipped = terminalreporter.stats.get("skipped", [])
     for reason, count in Counter(report.longrepr[2].removeprefix("Skipped: ") for report in skipped).most_common():
         terminalreporter.line(f"{count:5} skipped: {reason}", yellow=True)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def short_searches_of_the_heap() -> Iterator[None]:
+    """After an import, the next call of a replicated method searches the whole heap for clocks, and most tests of
+    classes import a module. So what exists at a file's first search is frozen, and searched only then."""
+    old: list[BuiltinFunctionType] | None = None
+
+    def search(*classes: type) -> list[BuiltinFunctionType]:
+        nonlocal old
+        if old is None:
+            gc.collect()
+            gc.freeze()
+            old = interception.bound_builtins(*classes)
+        return old + [one for one in gc.get_referrers(*classes) if type(one) is BuiltinFunctionType]
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(agreed_values, "bound_builtins", search)
+        yield
 
 
 @pytest.fixture

@@ -43,6 +43,11 @@ NOW = datetime(2001, 2, 3, 4, 5, 6, 789, tzinfo=UTC)
 NAIVE = NOW.replace(tzinfo=None)
 
 
+@pytest.fixture(scope="module")
+def short_searches_of_the_heap():
+    """These tests are about the real search."""
+
+
 @dataclass
 class Stamp:
     at: datetime = field(default_factory=datetime.now)
