@@ -52,6 +52,7 @@ from quorate.messages.protocol import (
 from quorate.messages.reads import Await, Read, ReadReply
 from quorate.messages.skips import Stance
 from support.core.group import configuration_of, key_pair
+from support.samples import long_except
 
 D = b"d" * 32
 MACS = Settings(request_authentication="mac")
@@ -271,7 +272,7 @@ def test_a_client_may_lie_about_a_mac() -> None:
 
 
 @MODES
-@pytest.mark.parametrize("replica_count", [4, 7])
+@pytest.mark.parametrize("replica_count", long_except([4, 7], [4]))
 def test_req_3_a_request_may_be_signed_where_macs_are_the_policy(mode: Settings, replica_count: int) -> None:
     """It holds at everyone, or, when a byte of it is another, at nobody; and it is known for what it is."""
     configuration = configuration_of(replica_count, mode)

@@ -7,6 +7,7 @@ import pytest
 
 from quorate.messages.access import ResetTime
 from support.core.history import Shop
+from support.samples import long_except
 
 SECOND, HOUR = 1_000_000, 3_600_000_000
 
@@ -121,7 +122,7 @@ def test_a_time_stays_with_its_history_if_the_numbers_are_used_again(shop, tmp_p
     assert shop.restored_total("end") == 1003
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", long_except(range(3), [0]))
 def test_the_listing_from_a_true_time_begins_with_the_next_write(shop, seed):
     """The judge is the true time. The clocks err by more than the test lasts, so no true time occurs twice."""
     random, moments = Random(seed), {}

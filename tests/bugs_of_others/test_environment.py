@@ -18,6 +18,7 @@ from quorate.messages.protocol import Status as StatusMessage
 from quorate.messages.records import PrePreparedRecord
 from quorate.storage.memory import MemoryJournal
 from support.core.staging import CAUGHT, SECOND, SMALL, Broken, Stage, plan_of, play, weaken
+from support.samples import long_except
 
 
 @pytest.mark.parametrize("replicas", [4, 7])
@@ -70,7 +71,7 @@ def test_n2_a_partition_without_a_quorum(replicas: int, here: list[int]) -> None
     assert outcome.completed >= 200
 
 
-@pytest.mark.parametrize("replicas", [4, 7, pytest.param(10, marks=pytest.mark.long)])
+@pytest.mark.parametrize("replicas", long_except([4, 7, 10], [7]))
 def test_n4_f_replicas_and_the_primary_among_them_are_cut_off(replicas: int) -> None:
     """N4: the primary and f - 1 backups hear nobody for a while. The others change view and go on; those who were cut
     off come back to a later state, which they fetch, and to a later view, whichever they had moved to themselves. (That

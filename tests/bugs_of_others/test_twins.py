@@ -20,6 +20,7 @@ from quorate.core.replica import Replica
 from quorate.messages.protocol import Message
 from support.core.group import KeptCounter, total_of
 from support.core.staging import CAUGHT, Stage, weaken
+from support.samples import short_and_long
 
 TWIN = 4
 SETTINGS = Settings(checkpoint_interval=4, view_change_timeout_ms=300, status_interval_ms=50)
@@ -95,9 +96,10 @@ def test_scenario_17_twins_in_every_division(twinned: int) -> None:
 
 
 @pytest.mark.parametrize("twinned", [0, 1], ids=["the primary", "a backup"])
-def test_scenario_17_twins_in_changing_divisions(twinned: int) -> None:
+@pytest.mark.parametrize("seeds", short_and_long(2, 8))
+def test_scenario_17_twins_in_changing_divisions(twinned: int, seeds: int) -> None:
     """Known flaws of protocols show within a dozen rounds: samples of twelve rounds, each with another division."""
-    for seed in range(8):
+    for seed in range(seeds):
         random = Random(seed)
         stage = TwinStage(twinned)
         for _ in range(12):

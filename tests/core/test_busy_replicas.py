@@ -84,7 +84,7 @@ class BusyGroup(Group):
 
 
 @pytest.mark.parametrize("cost", long_except([0, 2000, 8000], [8000]))
-@pytest.mark.parametrize("pause", [50, 300])
+@pytest.mark.parametrize("pause", long_except([50, 300], [300]))
 def test_timer_8_who_catches_up_slowly_stays_in_the_view(cost: int, pause: int) -> None:
     """A backup is down for 15 seconds, in which a client goes on. When it starts again its machine has much else to do,
     so that it takes seconds until it has executed all that."""

@@ -9,6 +9,7 @@ from quorate.core.ports import Context
 from support.core.awaits import shut_out_from, wait_for_another
 from support.core.redis_group import RedisGroup, operation
 from support.needs import needs_native
+from support.samples import long_except
 
 pytestmark = needs_native
 
@@ -31,7 +32,7 @@ def history(seed, *, is_compiled):
     return steps, group.answers, [(len(core.awaits), core.incidents) for core in map(group.core, range(4))]
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", long_except(range(3), [0]))
 def test_both_say_the_same(seed):
     steps, answers, tables = history(seed, is_compiled=True)
     assert {answer.answers for answer in answers} == {(), (None,)}

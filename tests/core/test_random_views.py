@@ -15,6 +15,7 @@ from quorate.core.log import MessageLog
 from quorate.core.new_view import Choice, Undecided, compute_new_view, is_refuted
 from quorate.core.quorum import quorums_of
 from quorate.messages.protocol import CheckpointClaim, PreparedClaim, PrePreparedClaim, ViewChange
+from support.samples import short_and_long
 
 ZERO = CheckpointClaim(0, b"0" * 32)
 NUMBER = 1
@@ -144,6 +145,7 @@ def test_nv_8_without_new_views_of_others_a_group_can_halt() -> None:
 
 
 @pytest.mark.parametrize(("replica_count", "runs"), [(4, 2000), (5, 500), (7, 1000), (10, 300)])
-def test_nv_8_the_group_gets_on_whatever_was_forgotten(replica_count: int, runs: int) -> None:
-    for seed in range(runs):
+@pytest.mark.parametrize("divisor", short_and_long(4, 1))
+def test_nv_8_the_group_gets_on_whatever_was_forgotten(replica_count: int, runs: int, divisor: int) -> None:
+    for seed in range(runs // divisor):
         run(seed, replica_count)

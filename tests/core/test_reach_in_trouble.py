@@ -47,7 +47,7 @@ def test_what_was_waited_for_in_the_last_view_is_not_the_next_primarys_fault(awa
     assert views(group) == [1, 1, 1]
 
 
-@pytest.mark.parametrize("milliseconds", long_except([400, 600, 1000, 3000], [600, 3000]))
+@pytest.mark.parametrize("milliseconds", long_except([400, 600, 1000, 3000], [3000]))
 def test_one_link_that_is_down_for_a_while_costs_nobody_the_view(milliseconds: int) -> None:
     """Replica 3 would take no part in the view any more."""
     asking = Asking()
@@ -249,7 +249,7 @@ def test_timer_5_who_alone_does_not_hear_the_primary_does_not_take_it_for_slow()
     assert views(group) == [0, 0, 0, 0]
 
 
-@pytest.mark.parametrize("late", [40, 80, 120])
+@pytest.mark.parametrize("late", long_except([40, 80, 120], [120]))
 def test_a_link_that_takes_longer_than_the_way_round_costs_nobody_the_view(late: int) -> None:
     """From primary 0 to replica 3 it takes *late* milliseconds, everywhere else 10; nothing is lost."""
     far = Far({(0, 3): late}, 10)

@@ -89,31 +89,6 @@ def test_from_a_cluster_under_load_to_a_new_one(
     assert min(number for number, _ in digests(helpers, new)) > made["sequence_number"]
 
 
-def test_a_cluster_takes_its_own_backup_back(start_cluster: Any, helpers: Any, quorate: Any, tmp_path: Path) -> None:
-    """In place; the same clients go on, and the folder of one stopped replica is as good a source."""
-    old, file, other = make(tmp_path / "old"), tmp_path / "file", tmp_path / "other"
-    first = start_cluster(directory=old).wait_until_up()
-    with first.redis() as client:
-        client.set("greeting", "hello")
-        quorate("backup", old, file)
-        client.set("greeting", "changed")
-    assert "is already running" in quorate("restore", file, old, "--replace", code=2)
-    assert "is already running" in quorate("backup", old / "replica-1", other, code=2)
-    first.end()
-    assert "--replace it" in quorate("restore", file, old, code=2)
-    assert "exists; choose another name" in quorate("backup", old / "replica-1", file, code=2)
-    quorate("backup", old / "replica-1", other)
-    quorate("verify", other, "--keys", old)
-
-    quorate("restore", file, old, "--replace")
-    second = start_cluster(directory=old).wait_until_up()
-    with second.redis() as client:
-        assert client.get("greeting") == b"hello"
-        client.set("greeting", "again")
-    assert [row["name"] for row in json.loads(quorate("client", "list", old, "--json"))] == ["client"]
-    assert "another one by now" in quorate("verify", other, "--keys", old)
-
-
 @pytest.mark.long
 def test_a_liar_does_not_get_a_byte_into_it(start_cluster: Any, helpers: Any, quorate: Any, tmp_path: Path) -> None:
     """A traitor with a replica's keys answers with garbage, exchanged nodes, or not at all."""

@@ -19,11 +19,13 @@ from quorate.redis.tools import redis_operation
 from quorate.runtime.disk.durability import storage_of
 from quorate.storage import log_file
 from support.crashes import flip, kill, start
+from support.samples import long_except, short_and_long
 
 pytestmark = pytest.mark.processes
 
 SETTINGS = new_settings(checkpoint_interval=8)
 """Checkpoints every now and then, so that the tests see many."""
+ALL = [0, 1, 2, 3]
 
 
 @pytest.fixture
@@ -81,7 +83,7 @@ def fill(directory: Path) -> None:
             assert client.invoke(redis_operation([b"SET", b"key-%d" % number, b"x"])) == b"+OK\r\n"
 
 
-def test_what_was_written_is_there_after_everything_was_killed(start_cluster: Any, helpers: Any) -> None:
+def test_what_was_written_outlives_a_kill_and_fresh_removes_it(start_cluster: Any, helpers: Any) -> None:
     first = start_cluster().wait_until_up()
     with first.redis() as client:
         for number in range(300):
@@ -95,18 +97,12 @@ def test_what_was_written_is_there_after_everything_was_killed(start_cluster: An
     with second.redis() as client:
         assert [client.get(f"key-{number}") for number in range(300)] == [b"%d" % number for number in range(300)]
     assert not any("empty" in line for line in second.lines)
+    second.end()
 
+    third = start_cluster("--fresh", directory=first.directory).wait_until_up()
 
-def test_fresh_removes_what_was_kept(start_cluster: Any) -> None:
-    first = start_cluster().wait_until_up()
-    with first.redis() as client:
-        client.set("greeting", "hello")
-    first.end()
-
-    second = start_cluster("--fresh", directory=first.directory).wait_until_up()
-
-    with second.redis() as client:
-        assert client.get("greeting") is None
+    with third.redis() as client:
+        assert client.get("key-0") is None
     folders = [path.name for path in (first.directory / "replica-0" / "storage").iterdir()]
     assert folders == [load_replica(first.directory / "replica-0").configuration.incarnation]
 
@@ -158,11 +154,12 @@ def test_who_is_let_in_and_shut_out_is_kept(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("durability", ["sync", pytest.param("async", marks=pytest.mark.long)])
+@pytest.mark.parametrize("durability", long_except(["sync", "async"], ["sync"]))
+@pytest.mark.parametrize("kills", short_and_long([[0], [2], ALL], [[0], [1], [2], [3], ALL, ALL]))
 def test_replicas_killed_in_turn_and_all_at_once_lose_nothing(
-    helpers: Any, callers: list[Caller], tmp_path: Path, durability: Any
+    helpers: Any, callers: list[Caller], tmp_path: Path, durability: Any, kills: list[list[int]]
 ) -> None:
-    """Under load: each is killed and started again, then all at once, twice."""
+    """Under load: single replicas are killed and started again, then all at once."""
     addresses = [("127.0.0.1", port) for port in free_ports(4)]
     settings = new_settings(durability=durability, checkpoint_interval=8)
     directory = create_cluster(tmp_path / "durable", addresses, "redis", settings).path
@@ -171,7 +168,7 @@ def test_replicas_killed_in_turn_and_all_at_once_lose_nothing(
     callers += [Caller(f"direct-{number}", "direct", str(directory / "client")) for number in range(2)]
     await_progress(callers, helpers)
 
-    for killed in [[0], [1], [2], [3], [0, 1, 2, 3], [0, 1, 2, 3]]:
+    for killed in kills:
         kill(*(replicas[number] for number in killed))
         for number in killed:
             replicas[number] = start(helpers, directory, number)
@@ -226,7 +223,7 @@ def test_votes_that_rotted_are_not_believed(helpers: Any, directory: Path, repli
     fill(directory)
 
 
-@pytest.mark.parametrize("options", [(), pytest.param(("--clean",), marks=pytest.mark.slow)], ids=["disk", "clean"])
+@pytest.mark.parametrize("options", [(), pytest.param(("--clean",), marks=pytest.mark.long)], ids=["disk", "clean"])
 def test_a_replica_recovers_on_command(
     helpers: Any, directory: Path, replicas: dict[int, Any], options: tuple[str, ...]
 ) -> None:
@@ -266,11 +263,10 @@ def test_a_state_that_rotted_is_fetched(helpers: Any, directory: Path, replicas:
     await_equal_states(helpers, directory)
 
 
-def test_a_newer_format_is_refused(
-    helpers: Any, directory: Path, replicas: dict[int, Any], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    await_recovery(helpers, directory)
-    kill(replicas[3])
+def test_a_newer_format_is_refused(helpers: Any, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    alone = start(helpers, directory, 3)
+    helpers.eventually(lambda: status(helpers, directory)["replicas"][3]["reachable"], "its start", 60)
+    kill(alone)
     folder = load_replica(directory / "replica-3")
     votes = storage_of(folder) / "votes.log"
     configuration = folder.configuration

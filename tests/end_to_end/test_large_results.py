@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 import quorate
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 
@@ -59,8 +60,9 @@ def test_no_item_is_lost_when_results_crowd_each_other_out(tmp_path, monkeypatch
     assert asyncio.run(take_all()) == (list(range(12)), list(range(12)))
 
 
-@pytest.mark.parametrize(("put", "take"), TAKERS.values(), ids=TAKERS)
-def test_each_connection_of_a_gateway_gets_its_large_value(shared_cluster, put, take):
+@pytest.mark.parametrize("taker", long_except(TAKERS, ["BLPOP", "GET"]))
+def test_each_connection_of_a_gateway_gets_its_large_value(shared_cluster, taker):
+    put, take = TAKERS[taker]
     store = shared_cluster.redis(socket_timeout=90)
     values = {f"{take[0]}-{number}": bytes([number]) * 1_900_000 for number in range(14)}
     for key, value in values.items():

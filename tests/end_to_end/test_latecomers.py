@@ -39,7 +39,8 @@ def founded(helpers, tmp_path, monkeypatch):
         done("member", "prepare", name, "--address", f"127.0.0.1:{port}")
     shutil.copy("oslo/member.toml", "published.toml")
     done("client", "prepare", "admin")
-    fingerprint = json.loads(done("found", *NAMES, "--admin", "admin", "--tls", "--json"))["fingerprint"]
+    options = "--tls", "--set", "checkpoint_interval=16", "--json"
+    fingerprint = json.loads(done("found", *NAMES, "--admin", "admin", *options))["fingerprint"]
     for name in ("admin", *NAMES[:3]):
         done("join", name, "cluster.toml")
     replicas = [helpers.quorate_in_background("replica", name) for name in NAMES[:3]]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import socket
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -13,6 +14,7 @@ import redis
 from quorate.config import new_settings
 from quorate.folders.folder import create_cluster, load_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
+from support.clusters import create_for_up
 from support.samples import long_except
 
 pytestmark = [pytest.mark.processes, pytest.mark.default_settings, pytest.mark.real_starts]
@@ -30,19 +32,18 @@ def test_a_signal_stops_everything(start_cluster: Any, helpers: Any, number: int
     assert cluster.errors == []
 
 
-def test_a_gateway_may_start_before_the_replicas(start_cluster: Any, helpers: Any) -> None:
+def test_a_gateway_may_start_before_the_replicas(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
     """When --wait has run out it ends, and names them."""
-    cluster = start_cluster(with_redis=False).wait_until_up()
-    assert cluster.end() == 0
+    create_for_up(directory := tmp_path / "cluster", ())
     port = free_ports(1)[0]
-    gateway = ("gateway", "redis", str(cluster.directory), "--listen", f"127.0.0.1:{port}", "--wait")
+    gateway = ("gateway", "redis", str(directory), "--listen", f"127.0.0.1:{port}", "--wait")
 
     gone = helpers.quorate(*gateway, "0.2")
     assert gone.returncode == 1
     assert "0 of the 3 replicas that are needed could be reached within 0.2 seconds" in gone.stderr
 
     patient = helpers.quorate_in_background(*gateway, "600")
-    start_cluster(with_redis=False, directory=cluster.directory).wait_until_up()
+    start_cluster(with_redis=False, directory=directory).wait_until_up()
     with redis.Redis(port=port) as client:
         helpers.eventually(lambda: answers(client), "a gateway that answers", 60)
     assert patient.poll() is None
@@ -138,15 +139,14 @@ def test_a_cluster_that_was_started_by_its_replicas_is_renewed_where_its_folder_
     assert helpers.quorate("invoke", client, "--", "add", "5").stdout == "5\n"
 
 
-def test_a_taken_port_of_a_replica_is_named(start_cluster: Any, helpers: Any) -> None:
-    first = start_cluster(with_redis=False).wait_until_up()
-    assert first.end() == 0
-    port, other = (one.port for one in load_cluster(first.directory).configuration.replicas[2:])
+def test_a_taken_port_of_a_replica_is_named(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
+    create_for_up(directory := tmp_path / "cluster", ())
+    port, other = (one.port for one in load_cluster(directory).configuration.replicas[2:])
 
     with socket.create_server(("127.0.0.1", port)):
         with socket.create_server(("127.0.0.1", other)):
-            refused = helpers.quorate("up", "--dir", str(first.directory), "--no-redis")
-        three = start_cluster(directory=first.directory, with_redis=False).wait_until_up()
+            refused = helpers.quorate("up", "--dir", str(directory), "--no-redis")
+        three = start_cluster(directory=directory, with_redis=False).wait_until_up()
 
     assert (three.event("replica-blocked")["id"], list(three.pids())) == (2, [0, 1, 3])
     assert refused.returncode == 2

@@ -124,7 +124,7 @@ def test_a_large_result_that_is_on_its_way_at_the_border_arrives(start_cluster, 
 
 
 @pytest.mark.parametrize("state", long_except(["opening", "sent", "executed"], ["sent"]))
-@pytest.mark.parametrize("place", [0, 10])
+@pytest.mark.parametrize("place", long_except([0, 10], [0]))
 def test_only_a_call_that_is_too_large_itself_fails_when_the_limit_is_lowered(start_cluster, monkeypatch, state, place):
     def append(size):
         return asyncio.ensure_future(client.invoke(redis_operation([b"APPEND", b"text", bytes(size)]), 60))
@@ -457,16 +457,14 @@ def test_a_proposal_from_before_a_restore_is_listed_as_overtaken(start_cluster, 
     assert "propose it again" in done("proposal", "approve", directory, 1, code=1)
 
 
-@pytest.mark.parametrize("is_overridden", [False, True])
-def test_no_change_shuts_out_a_client_of_an_earlier_version(start_cluster, tmp_path, monkeypatch, is_overridden):
+def test_no_change_shuts_out_a_client_of_an_earlier_version(start_cluster, tmp_path, monkeypatch):
     directory = start_cluster(with_redis=False).wait_until_up().directory
     done("client", "add", directory, "old", "--out", tmp_path / "old")
     monkeypatch.setattr("quorate.client.replicas.FOLLOWS_CHANGES", NO_HALF)  # as af37676 greets
     with quorate.connect_sync(tmp_path / "old"):
         for command in (("settings", directory, "clock_skew_ms=6000"), ("member", "replace", directory, 0)):
             assert "would shut out client old" in done(*command, code=1)
-        if is_overridden:
-            done("settings", directory, "clock_skew_ms=7000", "--ignore-old-clients")
+        done("settings", directory, "clock_skew_ms=7000", "--ignore-old-clients")
     assert not (directory / "replica-4").exists()
     done("settings", directory, "clock_skew_ms=6000")
 

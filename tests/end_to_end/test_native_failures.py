@@ -72,8 +72,12 @@ def in_python(helpers, directory, reason):
     ("settings", "operation"),
     [
         ({"durability": "memory"}, b"panic"),
-        ({"durability": "memory", "replica_authentication": "signature", "count": 1}, b"caught panic"),
-        ({"durability": "sync"}, b"caught panic"),
+        pytest.param(
+            {"durability": "memory", "replica_authentication": "signature", "count": 1},
+            b"caught panic",
+            marks=pytest.mark.long,
+        ),
+        pytest.param({"durability": "sync"}, b"caught panic", marks=pytest.mark.long),
         ({"durability": "sync", "replica_authentication": "signature", "count": 1}, b"caught panic"),
     ],
     ids=["memory", "memory and signatures", "sync", "sync and signatures"],

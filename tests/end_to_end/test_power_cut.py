@@ -30,7 +30,7 @@ CHANGES = {
 }
 """In each the old quorum needs the one that leaves, which is replica 1."""
 CASES = [f"{change}: {written}" for change, written in product(CHANGES, ("nobody", "the leaver", "the others"))]
-SHORT = ["two to one: nobody", "one of four is replaced, one is down: nobody"]
+SHORT = ["one of four is replaced, one is down: nobody"]
 
 
 def hold_back(folder, locks):

@@ -23,7 +23,7 @@ from quorate.local.addresses import free_ports, hold
 from quorate.objects.code.archive import version_of
 from quorate.redis.tools import redis_operation
 
-pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
+pytestmark = pytest.mark.processes
 
 PAGES = Path(__file__).parents[2] / "docs" / "operations"
 SETTINGS = new_settings(transport="tls", checkpoint_interval=16, recovery_pause_ms=0)
@@ -49,12 +49,10 @@ class Operator:
 
     def run(self, command: str, code: int = 0) -> str:
         """What a command prints. A replica goes on in the background."""
-        shell: dict[str, Any] = {"cwd": self.place, "env": self._environment, "stdin": subprocess.DEVNULL}
         if command.startswith("quorate replica "):
-            with (self.place / "replicas.log").open("ab") as log:
-                process = subprocess.Popen(["bash", "-c", f"exec {command}"], stdout=log, stderr=log, **shell)
-            self.replicas[command.split()[2]] = process
+            self._start(command.split()[2], ["bash", "-c", f"exec {command}"], env=self._environment)
             return ""
+        shell: dict[str, Any] = {"cwd": self.place, "env": self._environment, "stdin": subprocess.DEVNULL}
         done = subprocess.run(["bash", "-c", command], capture_output=True, text=True, check=False, **shell)
         assert done.returncode == code, f"{command}\n{done.stdout}{done.stderr}"
         return done.stdout + done.stderr
@@ -66,9 +64,15 @@ class Operator:
                 printed += self.run(command.replace("replica-0", f"replica-{number}"))
         return printed
 
-    def start(self, prefix: str) -> None:
-        for number in range(self.replica_count):
-            self.run(f"quorate replica {prefix}replica-{number}")
+    def start(self, prefix: str, *numbers: int) -> None:
+        """Start replicas, all by default. These commands are not the manual's, so they need no shell."""
+        for folder in (f"{prefix}replica-{number}" for number in numbers or range(self.replica_count)):
+            self._start(folder, [sys.executable, "-P", "-m", "quorate", "replica", folder])
+
+    def _start(self, folder: str, command: list[str], **options: Any) -> None:
+        with (self.place / "replicas.log").open("ab") as log:
+            streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
+            self.replicas[folder] = subprocess.Popen(command, cwd=self.place, **streams, **options)
 
     def kill(self, *folders: str) -> None:
         """As a power cut does; all replicas by default."""
@@ -374,8 +378,8 @@ def test_up_erases_nothing_because_a_member_names_another_incarnation(
 def test_status_says_who_has_kept_an_old_folder(operator: Operator, tmp_path: Path) -> None:
     create_cluster(tmp_path / "shop", [("127.0.0.1", port) for port in free_ports(4)], "counter", SETTINGS)
     operator.run("cp -a shop old && quorate init shop --renew")
-    for folder in ("shop/replica-0", "shop/replica-1", "shop/replica-2", "old/replica-3"):
-        operator.run(f"quorate replica {folder}")
+    operator.start("shop/", 0, 1, 2)
+    operator.start("old/", 3)
     operator.wait_for("shop", ["normal"] * 3 + ["unreachable"])
     operator.wait_for("old", ["unreachable"] * 3 + ["normal"])
     for folder, is_the_replicas in (("shop", True), ("old", False)):
@@ -431,11 +435,10 @@ def test_the_first_folder_does_not_decide_how_the_history_began(operator: Operat
     (tmp_path / "bank.py").write_text(BANK)
     (tmp_path / "use.py").write_text(USE)
     operator.run(f"cp -a shop/client app && {ODDITIES[oddity]}")
-    operator.run("quorate replica shop/replica-0")
+    operator.start("shop/", 0)
     operator.wait_for("app", ["normal", *["unreachable"] * 3])
     (tmp_path / "bank.py").write_text(BANK)
-    for number in (1, 2, 3):
-        operator.run(f"quorate replica shop/replica-{number}")
+    operator.start("shop/", 1, 2, 3)
     operator.run("python -B use.py")
     operator.kill()
 

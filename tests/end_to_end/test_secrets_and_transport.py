@@ -100,7 +100,7 @@ def test_a_cluster_with_tls_serves_redis_clients(start_cluster: Any, helpers: An
 
 
 def test_the_ports_of_replicas_speak_tls_1_3_and_ask_for_a_certificate(start_cluster: Any) -> None:
-    cluster = start_cluster("--tls", with_redis=False).wait_until_up()
+    cluster = start_cluster("--tls", "--replicas", "1", with_redis=False).wait_until_up()
     folder = load_cluster(cluster.directory)
     context = ssl.create_default_context(cafile=str(folder.client() / "authority.pem"))
 

@@ -34,6 +34,7 @@ from quorate.files.paths.remote import Remote
 from quorate.files.protocol.operations import GetRoot, SetQuota, SetVolume
 from support.clusters import eventually
 from support.files.rig import SECONDS, Rig
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 
@@ -402,7 +403,7 @@ def test_a_name_that_exists_is_no_pattern(fs, tmp_path):
     ],
     ids=str,
 )
-@pytest.mark.parametrize("folder", ["plain", "[p]"])
+@pytest.mark.parametrize("folder", long_except(["plain", "[p]"], ["[p]"]))
 def test_a_local_name_that_exists_is_no_pattern(fs, tmp_path, monkeypatch, source, target, recursive, folder):
     """The judge is what fsspec does with a name without brackets."""
 

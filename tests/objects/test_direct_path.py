@@ -24,6 +24,7 @@ from quorate.objects.output import OUTPUT
 from quorate.objects.surroundings import current_surroundings
 from quorate.objects.values import codec
 from support.needs import needs_native
+from support.samples import crossed
 
 pytestmark = needs_native
 SHARED = [1]
@@ -256,8 +257,7 @@ def history(seed, state_format, *, is_fast, request_size):
     return seen, service.checkpoint(1)
 
 
-@pytest.mark.parametrize("state_format", [3, 4, 5])
-@pytest.mark.parametrize("has_module_values", [False, True])
+@crossed(has_module_values=[False, True], state_format=[3, 4, 5])
 def test_it_gives_what_the_general_path_gives(has_module_values, state_format, monkeypatch):
     seed = state_format + 2 * has_module_values
     if not has_module_values:  # then the fast path also reports exceptions

@@ -31,6 +31,7 @@ from support.clusters import Helpers, eventually
 from support.deadlines import scaled
 from support.files.rig import SECONDS, Rig, kill, need_fuse, unmount
 from support.needs import need_program
+from support.samples import crossed, long_except
 
 pytestmark = pytest.mark.processes
 
@@ -294,14 +295,14 @@ with open(sys.argv[1], "r+b") as file:
 """
 
 
-@pytest.mark.parametrize("mapper", [MAPS_AND_STORES, STORES_TO_THE_FIRST_BYTE], ids=["remaps", "stays"])
-@pytest.mark.parametrize("how", ["overwrites", "extends", "appends", "appends since fcntl", "is direct"])
+@crossed(how=["overwrites", "extends", "appends", "appends since fcntl", "is direct"], mapper=["remaps", "stays"])
 def test_no_write_is_lost_to_a_write_back_of_its_page(a, b, how, mapper):
     """Since Linux 6.17 a write-back clears its page behind the old end, even while a `write` is putting bytes there."""
     path, is_inside = a / "racing", how in ("overwrites", "is direct")
     path.write_bytes(b"." * (3001 if is_inside else 1))
     flags = os.O_RDWR | {"appends": os.O_APPEND, "is direct": os.O_DIRECT}.get(how, 0)
-    with program(sys.executable, "-c", mapper, path) as mapping, open(os.open(path, flags), "wb", 0) as file:
+    source = MAPS_AND_STORES if mapper == "remaps" else STORES_TO_THE_FIRST_BYTE
+    with program(sys.executable, "-c", source, path) as mapping, open(os.open(path, flags), "wb", 0) as file:
         if how == "appends since fcntl":
             fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
         eventually(lambda: path.read_bytes().startswith(b"m"), "the first store", SECONDS)
@@ -337,7 +338,7 @@ def test_a_size_that_stat_has_shown_holds_while_the_file_grows(a, flags):
         assert [reader.wait(SECONDS) for reader in readers] == [0] * 4
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", long_except(range(3), [0]))
 def test_reads_show_gathered_writes_as_a_local_disk_does(a, tmp_path, seed):
     seen = []
     for folder in (tmp_path, a):
@@ -438,10 +439,9 @@ def test_fallocate_reserves_room_and_keeps_what_others_have_written(a, b, flags)
     assert (b / name).read_bytes() == (b"D" * 9000).ljust(size, b"\0")
 
 
-@pytest.mark.parametrize("size", [0, 5000, 14_000])
-@pytest.mark.parametrize(
-    "then",
-    [
+@crossed(
+    size=[0, 5000, 14_000],
+    then=[
         "pass",
         "os.write(appender, b'N' * 100); os.fsync(appender)",
         "os.write(appender, b'N' * 100); memory[int(size) + 10] = 1",
@@ -457,7 +457,7 @@ def test_a_mapping_does_not_bring_back_what_another_mount_has_cut_off(a, b, tmp_
     assert (b / "cut").read_bytes() == (tmp_path / "cut").read_bytes()
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", long_except(range(4), [0]))
 def test_a_mapping_follows_appends_and_fallocate_after_each_cut(a, b, tmp_path, seed):
     seen = []
     for mapped, other in ((tmp_path, tmp_path), (a, b)):
@@ -523,8 +523,7 @@ BESIDE = {
 }
 
 
-@pytest.mark.parametrize("beside", BESIDE)
-@pytest.mark.parametrize("begins_with", ["open", "lock"])
+@crossed(begins_with=["open", "lock"], beside=BESIDE)
 def test_the_end_of_a_file_is_found_whatever_others_do_with_it_on_that_mount(a, b, begins_with, beside):
     """Each of these makes the kernel ignore the size that it has just asked for."""
     name, is_over = f"end after {begins_with} beside {beside}", threading.Event()

@@ -18,6 +18,7 @@ from quorate.objects.values.forms import FORMS
 from quorate.objects.values.scopes import Scope
 from support.objects.changed_classes import head
 from support.objects.migrations import HEAD
+from support.samples import crossed
 
 
 @pytest.fixture
@@ -355,8 +356,7 @@ def make_a_record_of(bank, place, record, key):
     return bank["a"].show("self.x[0]")
 
 
-@pytest.mark.parametrize("place", DICTIONARIES)
-@pytest.mark.parametrize("constructor", CONSTRUCTORS)
+@crossed(constructor=CONSTRUCTORS, place=DICTIONARIES)
 def test_a_dictionary_does_not_get_past_a_constructor(bank, place, constructor):
     with pytest.raises(TypeError, match=r"call the constructor, `Pay\(...\)`"):
         make_a_record_of(bank, place, *CONSTRUCTORS[constructor])

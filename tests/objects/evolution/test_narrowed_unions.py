@@ -9,6 +9,7 @@ from quorate.batteries import Grant
 from quorate.objects.values import codec
 from support.objects.migrations import HEAD
 from support.objects.unions import CLASSES, head
+from support.samples import crossed
 
 PLACES = {
     "field": ("x: list[{}] = []", "self.x.append({})"),
@@ -24,8 +25,7 @@ def with_a_debit(bank_of, kind, place):
     return bank, lambda declared, *names: bank.switch(body.format(declared), head(kind, *names))
 
 
-@pytest.mark.parametrize("place", PLACES)
-@pytest.mark.parametrize("kind", CLASSES)
+@crossed(kind=CLASSES, place=PLACES)
 def test_a_debit_never_becomes_a_credit(bank_of, kind, place):
     bank, switch = with_a_debit(bank_of, kind, place)
     for names in (("Credit", "Debit"), ("Credit",), ("Deposit",)):
@@ -44,8 +44,7 @@ def test_two_classes_do_not_become_one(bank_of, kind):
         bank["a"].do("pass")
 
 
-@pytest.mark.parametrize("place", PLACES)
-@pytest.mark.parametrize("kind", CLASSES)
+@crossed(kind=CLASSES, place=PLACES)
 def test_a_value_that_sleeps_follows_two_renamings(bank_of, kind, place):
     bank, switch = with_a_debit(bank_of, kind, place)
     for name in ("Charge", "Withdrawal"):

@@ -24,6 +24,7 @@ from quorate.objects.values.hints import type_of
 from quorate.objects.values.scopes import Scope
 from support.needs import needs_native
 from support.objects.replica import Replica
+from support.samples import long_except
 
 
 class Colour(Enum):
@@ -173,7 +174,7 @@ def annotation(random, depth=2):
     )
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", long_except(range(4), range(2)))
 def test_a_typed_codec_agrees_with_the_general_one(seed):
     random, compiler, writes, reads = Random(seed), typed.Compiler(SCOPE), 0, 0
     for _ in range(500):

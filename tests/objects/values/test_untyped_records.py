@@ -11,6 +11,7 @@ import pytest
 import quorate
 from quorate.objects.evolution import losses
 from support.objects.unions import CLASSES, head
+from support.samples import crossed
 
 
 def paid(more="", name="Paid", field="n: int"):
@@ -41,8 +42,7 @@ CHANGES = {
 }
 
 
-@pytest.mark.parametrize("change", CHANGES)
-@pytest.mark.parametrize("place", UNTYPED)
+@crossed(place=UNTYPED, change=CHANGES)
 def test_a_record_that_has_lost_its_class_is_refused_under_any_annotation(bank_of, place, change):
     bank, (body, store, value), (changed, problem) = bank_of("pass"), UNTYPED[place], CHANGES[change]
     bank.switch(body, paid())

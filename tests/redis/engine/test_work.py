@@ -29,6 +29,7 @@ from support.redis.measuring import (
 )
 from support.redis.random_commands import TEMPLATES, random_command
 from support.redis.subjects import Subject, command
+from support.samples import crossed, long_except
 
 MB = 1 << 20
 AGAIN = b"-%b\r\n" % POSTPONED.encode()
@@ -384,8 +385,7 @@ def test_such_strings_are_charged_as_arguments(size, differs_late):
     assert subject.ask("EVAL", "return #ARGV", 0, *alike[:1000]) == b":1000\r\n"
 
 
-@pytest.mark.parametrize("words", ["'scan', 0", "'randomkey'", "'keys', '*'", "'keys', 'x*'"])
-@pytest.mark.parametrize("left", [0, 1])
+@crossed(left=[0, 1], words=["'scan', 0", "'randomkey'", "'keys', '*'", "'keys', 'x*'"])
 def test_keys_that_are_gone_cost_no_time(words, left):
     subject, count = Subject(), 40_000
     subject.ask("MSET", *range(2 * count))
@@ -425,7 +425,7 @@ def random_commands(random, count):
     ]
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", long_except(range(6), range(2)))
 def test_a_script_or_transaction_that_is_ended_changes_nothing(seed):
     """The judge is a service that gets only a PING instead."""
     random, both = Random(seed), [with_budget(Subject(), 5_000_000), with_budget(Subject(), 5_000_000)]
