@@ -100,11 +100,14 @@ MAKERS = {
     Post: lambda: Post(day="01.02.2020"),
     Hashed: lambda: Hashed(password="secret"),
     HashedLater: lambda: HashedLater(password="secret"),
+    Tagged: lambda: Tagged("a,b"),
+    Thread: lambda: Thread(first={"password": "secret"}),
+}
+
+NOT_REPEATABLE = {
     Confirmed: lambda: Confirmed(password="a", again="a"),
     Named: lambda: Named("Ada", "Lovelace"),
     Parsed: lambda: Parsed("2020-02-01"),
-    Tagged: lambda: Tagged("a,b"),
-    Thread: lambda: Thread(first={"password": "secret"}),
 }
 
 
@@ -151,6 +154,18 @@ def test_a_record_that_parses_its_input_is_stored_changed_and_moved(cls):
     for call in (lambda: board.like(-3), lambda: board.add(-1)):
         with pytest.raises(pydantic.ValidationError, match="greater than or equal to 0"):
             call()
+
+
+@pytest.mark.parametrize("cls", NOT_REPEATABLE, ids=lambda cls: cls.__name__)
+def test_a_record_whose_constructor_cannot_be_repeated_is_stored_and_moved_but_not_changed(cls):
+    board = replica_of(board_class := board_for(cls, NOT_REPEATABLE[cls])).open(board_class, "a")
+    board.add()
+    board.move()
+    board.restore()
+    board.later()
+    with pytest.raises((TypeError, pydantic.ValidationError)):
+        board.like(1)
+    assert board.like(0) == 0
 
 
 class Span(pydantic.BaseModel):
@@ -204,7 +219,7 @@ class CheckedFirst:
 
     def __post_init__(self):
         assert self.likes <= 5
-        self.most = int(self.most.strip())
+        self.most = int(self.most)
 
 
 @pytest.mark.parametrize(
@@ -235,6 +250,14 @@ class Bill(pydantic.BaseModel):
     due: pydantic.FutureDate
     text: Annotated[str, pydantic.AfterValidator(note_run)] = ""
     likes: int = 0
+    reminded: Annotated[date, pydantic.AfterValidator(lambda day, info: min(day, info.data.get("due", day)))] = date.min
+
+    @pydantic.model_validator(mode="wrap")
+    @classmethod
+    def _not_too_popular(cls, data, handler):
+        made = handler(data)
+        assert made.likes <= 1
+        return made
 
 
 @quorate.replicated
@@ -249,7 +272,7 @@ class Office:
         self.people["a"] = Person(born)
 
     def bill(self, due: date) -> None:
-        self.bills.append(Bill(due=due, text="rent"))
+        self.bills.append(Bill(due=due, text="rent", reminded=YESTERDAY))
 
     def postpone(self, due: date) -> None:
         self.bills[0].due = due
@@ -271,6 +294,8 @@ def test_only_a_new_date_is_compared_with_the_clock():
             call()
     replica.time += 9 * DAY
     office.like()
+    with pytest.raises(pydantic.ValidationError, match="Assertion failed"):
+        office.like()
     office.give_up()
 
 

@@ -131,7 +131,6 @@ class Coded(pydantic.BaseModel):
     short: Annotated[str, pydantic.BeforeValidator(short_code)] = ""
     count: int = 0
     day: Annotated[date | None, pydantic.BeforeValidator(lambda text: text and date.fromisoformat(text))] = None
-    size: Annotated[int, pydantic.BeforeValidator({"S": 1, "L": 2}.__getitem__)] = 0
 
 
 class CheckedInput(pydantic.BaseModel):
@@ -146,24 +145,13 @@ class CheckedInput(pydantic.BaseModel):
 
 
 @dataclass
-class CheckedAndParsed:
-    count: int
-    day: date | str
-
-    def __post_init__(self):
-        if self.count < 0:
-            raise TypeError("negative")
-        self.day = date.fromisoformat(self.day)
-
-
-@dataclass
 class Capped:
     count: int
     cap: InitVar[int | None] = 3
 
     def __post_init__(self, cap):
         if self.count < 0:
-            raise ValueError("negative")
+            raise TypeError("negative")
         if cap and self.count > cap:
             raise ValueError("too many")
 
@@ -183,11 +171,73 @@ def holder_of(make):
     return holder
 
 
-def test_a_validator_that_needs_its_context_leaves_the_verdict_to_the_constraints():
-    holder = holder_of(lambda: Limited.model_validate({"count": 1}, context={"limit": 5}))
-    holder.assign("count", 2)
-    with pytest.raises(pydantic.ValidationError):
-        holder.assign("count", -1)
+class Tagged(pydantic.BaseModel):
+    tags: list[str]
+
+    @pydantic.field_validator("tags", mode="before")
+    @classmethod
+    def _split(cls, text):
+        tags = text.split(",")
+        assert "bad" not in tags
+        return tags
+
+
+class SplitInput(pydantic.BaseModel):
+    tags: list[str]
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def _split(cls, data):
+        tags = data["tags"].split(",")
+        assert "bad" not in tags
+        return {"tags": tags}
+
+
+class SplitByInit(pydantic.BaseModel):
+    tags: list[str]
+
+    def __init__(self, text):
+        super().__init__(tags=text.split(","))
+        assert "bad" not in self.tags
+
+
+@dataclass
+class SplitByHook:
+    tags: list[str] | str
+
+    def __post_init__(self):
+        self.tags = self.tags.split(",")
+        assert "bad" not in self.tags
+
+
+@pytest.mark.parametrize(
+    ("make", "name", "value"),
+    [
+        (lambda: Tagged(tags="a,b"), "tags", ["a", "bad"]),
+        (lambda: SplitInput(tags="a,b"), "tags", ["a", "bad"]),
+        (lambda: SplitByInit("a,b"), "tags", ["a", "bad"]),
+        (lambda: SplitByHook("a,b"), "tags", ["a", "bad"]),
+        (lambda: Limited.model_validate({"count": 1}, context={"limit": 5}), "count", 6),
+        (lambda: Coded(day="2030-01-01"), "day", date(2031, 1, 1)),
+    ],
+)
+def test_a_change_is_refused_if_its_check_cannot_run_to_its_end(make, name, value):
+    holder = holder_of(make)
+    with pytest.raises(TypeError, match=r"replicas check a \w+ again.*accept"):
+        holder.assign(name, value)
+    holder.fill()
+
+
+class Tolerant(pydantic.BaseModel, extra="allow"):
+    __pydantic_extra__: dict[str, pydantic.PositiveInt]
+    tags: list[str]
+
+    @pydantic.field_validator("tags", mode="before")
+    @classmethod
+    def _split(cls, tags):
+        tags = tags.split(",") if isinstance(tags, str) else tags
+        assert "bad" not in tags
+        return tags
 
 
 @pytest.mark.parametrize(
@@ -197,8 +247,9 @@ def test_a_validator_that_needs_its_context_leaves_the_verdict_to_the_constraint
         (lambda: Coded(known="de"), "known", "fr", "xx", KeyError),
         (Coded, "short", "fr", "long", TypeError),
         (lambda: CheckedInput(count=1), "count", 2, -1, TypeError),
-        (lambda: CheckedAndParsed(1, "2030-01-01"), "count", 2, -1, TypeError),
-        (lambda: Capped(1, 10), "count", 5, -1, ValueError),
+        (lambda: Tolerant(tags="a,b"), "tags", ["a"], ["a", "bad"], pydantic.ValidationError),
+        (lambda: Tolerant(tags="a,b"), "extra", 1, -1, pydantic.ValidationError),
+        (lambda: Capped(1, 10), "count", 5, -1, TypeError),
     ],
 )
 def test_a_refusal_counts_whatever_its_exception(make, name, valid, invalid, error):
@@ -207,12 +258,6 @@ def test_a_refusal_counts_whatever_its_exception(make, name, valid, invalid, err
         with pytest.raises(error):
             holder.assign(name, invalid)
         holder.assign(name, valid)
-
-
-def test_a_parser_may_fail_on_a_value_in_its_final_form():
-    holder = holder_of(lambda: Coded(size="S"))
-    holder.assign("day", date(2030, 1, 1))
-    holder.assign("size", 2)
 
 
 def test_a_watched_hook_hides_no_override():

@@ -11,8 +11,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
+from dis import opmap
 from functools import cache, cached_property, partial
 from importlib import import_module
+from traceback import walk_tb
 from typing import Any, Final, NamedTuple, get_origin
 
 from quorate.contract.nesting import with_equal_nesting
@@ -26,13 +28,7 @@ from quorate.objects.values.annotations import (
     is_pydantic_class,
     is_pydantic_type,
 )
-from quorate.objects.values.changed_fields import (
-    OF_ANOTHER_FORM,
-    ChangedFields,
-    is_accidental,
-    origin_of,
-    run_without_init_variables,
-)
+from quorate.objects.values.changed_fields import ChangedFields
 from quorate.objects.values.hints import ANY, VARIABLE, Record, Scalar, Type, record_of
 from quorate.objects.values.instances import EXTRA, FIELDS_SET, Layout, generic_origin_of, layout_of
 from quorate.objects.values.judged import (
@@ -50,7 +46,7 @@ from quorate.objects.values.records import init_variables_of, input_names, is_mo
 from quorate.objects.values.scopes import Scope
 from quorate.objects.values.validation import fails_on_its_own
 from quorate.objects.values.validators import Limit, Validator, checks_more_than_types
-from quorate.objects.values.violations import errors_in, is_no_worse
+from quorate.objects.values.violations import is_no_worse
 
 _Test = Callable[[Any], bool]
 _REFUSALS: Final = (ValueError, TypeError, AttributeError)
@@ -136,8 +132,6 @@ class _Change(NamedTuple):
     """Whether this combination of values has been judged."""
     replaced: Callable[[], Any] | None
     """Makes the record that it has replaced in its field or entry."""
-    nearest: Callable[[], Any] | None
-    """Makes the most similar judged record, which shows whether the code of the class can be repeated."""
 
 
 class _RecordCheck:
@@ -189,26 +183,20 @@ class _RecordCheck:
         """Check what is new in the record of which *make* returns a copy."""
         made = make()
         values, are_set = values_of(made), getattr(made, FIELDS_SET, ())
-        defaults = {name for name in change.fields if self._is_default(name, values[name])}
-        for name in (name for name in self.fields if name in change.fields - defaults):
-            old = change.replaced and partial(_field_of, change.replaced, name)
-            self.fields[name].enforce_change(partial(_field_of, make, name), old)
-        if self._validator is not None and (names := change.fields - defaults.difference(are_set)):
-            doubts: list[Exception] = []
-            former: list[Exception] = []
+        for name, constraint in self.fields.items():
+            if name in change.fields and not self._is_default(name, values[name]):
+                old = change.replaced and partial(_field_of, change.replaced, name)
+                constraint.enforce_change(partial(_field_of, make, name), old)
+        if self._validator is not None:
+            dependent = () if change.is_known_whole else self._changed_fields.dependent.intersection(values)
+            names = {*change.fields, *dependent}
+            names -= {name for name in names if name not in are_set and self._is_default(name, values[name])}
             try:
-                self._validate_fields(names, doubts, made)
+                self._validate_fields(names, made)
             except ValueError:
-                run = partial(self._validate_fields, names, [])
+                run = partial(self._validate_fields, names)
                 if change.replaced is None or not is_no_worse(run, make, change.replaced):
                     raise
-            if doubts and change.nearest is not None:
-                old_values = values_of(nearest := change.nearest())
-                with suppress(*_REFUSALS):  # no validator has accepted a default
-                    parsed = [name for name in names if not self._is_default(name, old_values.get(name))]
-                    self._validate_fields(parsed, former, nearest)
-            for error in (error for error in doubts if origin_of(error) not in map(origin_of, former)):
-                raise error
         if not change.is_known_whole:
             self._run_steps(make, change)
 
@@ -217,9 +205,7 @@ class _RecordCheck:
         assert self._validator is not None
         return ChangedFields(self._validator)
 
-    def _validate_fields(
-        self, names: Collection[str], doubts: list[Exception], made: Any, dropped: frozenset[Limit] = frozenset()
-    ) -> None:
+    def _validate_fields(self, names: Collection[str], made: Any, dropped: frozenset[Limit] = frozenset()) -> None:
         validator = self._validator
         assert validator is not None
 
@@ -233,41 +219,24 @@ class _RecordCheck:
                         return
                 raise
 
-        self._changed_fields.validate(values_of(made), check, dropped, doubts)
+        self._changed_fields.validate(values_of(made), check, dropped)
 
     def _run_steps(self, make: Callable[[], Any], change: _Change) -> None:
-        """Run the code that judges a whole record. Where it parses, it fails on a judged record too."""
+        """Run the code that judges a whole record. Any failure refuses it, as the code after that has not run."""
         for field in self._of_attrs:
-            excused = () if field.name in change.fields else (Exception,)
-            _run_step(partial(_validate_attribute, field), make, change.nearest, excused)
+            validate = partial(_validate_attribute, field)
+            if field.name in change.fields or change.replaced is None or _accepts(validate, change.replaced()):
+                validate(make())
         if why_unrepeatable(self._layout.cls):
             if self._post_init is not None:
-                _run_step(partial(run_without_init_variables, self._post_init), make, change.nearest, (Exception,))
-            return
-        steps = () if self._validator is None else self._changed_fields.steps
-        for step in filter(None, (self._post_init, *steps)):
-            _run_step(step, make, change.nearest, OF_ANOTHER_FORM)
-        if self._validator is not None and self._changed_fields.judges_input:
-            found = self._refusals(self._validator, make(), change.fields)
-            former = (
-                self._refusals(self._validator, change.nearest(), change.fields) if found and change.nearest else {}
-            )
-            for error in (error for key, error in found.items() if key not in former):
-                raise error
-
-    def _refusals(self, validator: Validator, made: Any, changed: frozenset[str]) -> dict[object, Exception]:
-        """What the whole constructor says against a record, except of the fields that were checked by themselves."""
-        try:
-            self._validate(validator, made)
-        except MemoryError:
-            raise
-        except Exception as error:  # noqa: BLE001 - the caller raises it if it is new
-            if isinstance(error, OF_ANOTHER_FORM):
-                return {} if is_accidental(error) else {origin_of(error): error}
-            checked = {*changed, *(self._aliases.get(name) for name in changed)}
-            errors = [(one["type"], one["loc"]) for one in errors_in(error)] or [(type(error), ())]
-            return {(kind, place): error for kind, place in errors if not place or place[0] not in checked}
-        return {}
+                _run_without_init_variables(self._post_init, make())
+        elif self._validator is not None and self._changed_fields.has_own_init:
+            self._validate(self._validator, make())
+        else:
+            if self._post_init is not None:
+                self._post_init(make())
+            for step in () if self._validator is None else self._changed_fields.steps:
+                step(made := make(), self._input_of(self._given(made)))
 
     def _dumped(self, validator: Validator, made: Any) -> Any:
         return {"root": validator.dump(made)} if is_root_model(type(made)) else validator.dump(made)
@@ -314,16 +283,20 @@ class _RecordCheck:
             values = extras | {name: vars(made)[name] for name in names}
         return {name: one for name, one in values.items() if name in are_set or not self._is_default(name, one)}
 
-    def _construct(self, validator: Validator, values: dict[str, Any]) -> Any:
+    def _input_of(self, values: dict[str, Any]) -> Any:
+        """What the validator of the class gets from its constructor."""
         cls, core = self._layout.cls, import_module("pydantic_core")
-        validate = partial(validator.core.validate_python, by_name=True)
         if is_root_model(cls):
-            return validate(values.get("root", core.PydanticUndefined))
+            return values.get("root", core.PydanticUndefined)
         given = {self._aliases.get(name) or name: one for name, one in values.items()}  # its own code expects these
         given = given if len(given) == len(values) else dict(values)
-        if is_model(cls):
-            return validate(given)
-        validate(core.ArgsKwargs((), given), self_instance=(made := object.__new__(cls)))
+        return given if is_model(cls) else core.ArgsKwargs((), given)
+
+    def _construct(self, validator: Validator, values: dict[str, Any]) -> Any:
+        validate = partial(validator.core.validate_python, self._input_of(values), by_name=True)
+        if is_model(self._layout.cls):
+            return validate()
+        validate(self_instance=(made := object.__new__(self._layout.cls)))
         return made
 
 
@@ -342,23 +315,29 @@ def _validate_attribute(field: Any, made: Any) -> None:
     field.validator(made, field, getattr(made, field.name))
 
 
-def _run_step(
-    step: Callable[[Any], object],
-    make: Callable[[], Any],
-    nearest: Callable[[], Any] | None,
-    excused: tuple[type[Exception], ...],
-) -> None:
-    """Raise what *step* raises, unless that is *excused* and a judged record causes it too."""
+def _accepts(validate: Callable[[Any], None], made: Any) -> bool:
     try:
-        step(make())
-    except excused as error:
-        if nearest is not None and not isinstance(error, MemoryError):
-            try:
-                step(nearest())
-            except excused as former:
-                if origin_of(former) == origin_of(error) or (type(former) is type(error) and is_accidental(error)):
-                    return
-        raise
+        validate(made)
+    except _REFUSALS:
+        return False
+    return True
+
+
+class _UnknownInitVar:
+    """Stands for an `InitVar`, which is not stored. Any use of it raises."""
+
+    __bool__ = __eq__ = __hash__ = None  # type: ignore[assignment]
+
+
+def _run_without_init_variables(post_init: Callable[..., object], made: Any) -> None:
+    """Run a dataclass's hook until it needs an `InitVar`. Loading the class has warned of that limit."""
+    try:
+        post_init(made, *(_UnknownInitVar() for _ in init_variables_of(type(made))))
+    except (TypeError, AttributeError) as error:
+        *_, (frame, _) = walk_tb(error.__traceback__)
+        is_raised = frame.f_code.co_code[frame.f_lasti] == opmap["RAISE_VARARGS"]
+        if is_raised and frame.f_globals["__name__"] == post_init.__module__:
+            raise
 
 
 _check_of: Final[Callable[[Layout], _RecordCheck]] = cache(_RecordCheck)
@@ -499,12 +478,9 @@ class Checks:
     def _enforce_change(self, record: codec.Decoded, state: State, replaced: State | None, found: Found) -> None:
         if found.is_known_whole and not found.new_fields:
             return
-        old, nearest = (
-            None if one is None else partial(self._with_state, record, one)
-            for one in (replaced, replaced or found.nearest)
-        )
+        old = None if replaced is None else partial(self._with_state, record, replaced)
         with _repeating_checks_of(record.layout):
-            change = _Change(found.new_fields, found.is_known_whole, old, nearest)
+            change = _Change(found.new_fields, found.is_known_whole, old)
             _check_of(record.layout).run_on_change(partial(self._with_state, record, state), change)
 
     def _with_state(self, record: codec.Decoded, state: State) -> Any:

@@ -44,7 +44,7 @@ def values_of(record: Any) -> dict[str, Any]:
 
 def _with_extras(cls: Any, values: Mapping[str, Any], extras: Any) -> dict[str, Any]:
     fields = {name: values[name] for name in cls.__pydantic_fields__ if name in values}
-    return fields | {EXTRA: extras} if extras else fields
+    return fields | {EXTRA: extras} if isinstance(extras, dict) else fields
 
 
 def state_of(values: Mapping[str, Any]) -> State:
@@ -66,7 +66,6 @@ class Known:
 
     def __init__(self, records: Iterable[tuple[type, State]] = ()) -> None:
         self.counts: Final[Counter[object]] = Counter()
-        self.latest: Final[dict[type, deque[State]]] = defaultdict(partial(deque, maxlen=_CANDIDATES_MAX))
         for cls, state in records:
             self.add(cls, state)
 
@@ -82,15 +81,12 @@ class Known:
     def add_whole(self, cls: type, state: State) -> None:
         """Count a combination of values."""
         self.counts[key_of(cls, state)] += 1
-        self.latest[cls].append(state)
 
     def remove_whole(self, cls: type, state: State) -> bool:
         """Undo `add_whole`, and return whether the combination was counted."""
         if not self.counts[key := key_of(cls, state)]:
             return False
         self.counts[key] -= 1
-        with suppress(ValueError):
-            self.latest[cls].remove(state)
         return True
 
 
@@ -284,7 +280,6 @@ class Found(NamedTuple):
 
     new_fields: frozenset[str]
     is_known_whole: bool
-    nearest: State | None
 
 
 class Comparison:
@@ -315,7 +310,8 @@ class Comparison:
 
     def take_replaced(self, cls: type, state: State) -> State | None:
         """Return the old record that has probably become this one. It is returned only once."""
-        if (found := _nearest(state, islice(self._gone[cls], _CANDIDATES_MAX))) is not None:
+        candidates = islice(self._gone[cls], _CANDIDATES_MAX)
+        if (found := max(candidates, key=lambda old: len(old.items() & state.items()), default=None)) is not None:
             self._gone[cls].remove(found)
         return found
 
@@ -327,9 +323,4 @@ class Comparison:
             return accepted.counts[key] > 0 or any(self._used.counts[key] < one.counts[key] for one in stored)
 
         new_fields = frozenset(name for name, one in state.items() if not is_known((cls, name, one)))
-        others = (other for one in (accepted, *stored) for other in one.latest[cls])
-        return Found(new_fields, is_known(key_of(cls, state)), _nearest(state, others))
-
-
-def _nearest(state: State, others: Iterable[State]) -> State | None:
-    return max(others, key=lambda other: len(other.items() & state.items()), default=None)
+        return Found(new_fields, is_known(key_of(cls, state)))
