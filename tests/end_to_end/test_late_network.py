@@ -139,7 +139,9 @@ def test_a_signal_or_an_explicit_limit_ends_the_wait(network, line, missing):
 @pytest.mark.long
 def test_a_replica_that_is_moved_to_another_machine_exits(network):
     network.create(4)
-    network.hosts.write_text("".join(f"127.0.0.1{n} node{n}.test\n" for n in range(4)))
+    for n in range(4):  # on loopback, all would listen on every interface once a peer is elsewhere
+        network.run("ip", "address", "add", f"10.0.1.1{n}/32", "dev", "lo")
+    network.hosts.write_text("".join(f"10.0.1.1{n} node{n}.test\n" for n in range(4)))
     replicas = [network.start(n, f"replica c/replica-{n}") for n in range(4)]
     for n in range(4):
         network.expect(n, "link-opened")
