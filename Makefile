@@ -96,7 +96,14 @@ ifeq ($(ARGS),)
 	$(call on_python,$(NEWEST_PYTHON),$(ALL_OBJECTS))
 endif
 
-.PHONY: test-other-pythons audit
+.PHONY: test-long-part test-other-pythons audit
+COMMIT = $(shell git rev-parse --short=12 HEAD)
+PART = --tier long --part $(COMMIT)
+test-long-part: $(FOR_TESTS) native-checked $(GENERATORS)/.python  ## The twentieth of the long tests that the commit's hash chooses; COMMIT=HASH takes that of another.
+	@echo "to repeat this part of the long tests: make test-long-part COMMIT=$(COMMIT)"
+	@! $(BIN)/pytest $(PART) --collect-only tests/end_to_end/test_http_clients.py >/dev/null || $(MAKE) --no-print-directory $(GENERATORS)/.others
+	$(PYTEST) $(PART) --durations 5 $(ARGS)
+
 test-other-pythons: $(FOR_TESTS) native-checked  ## Classes, rules and the client on the versions of Python that CI leaves out.
 	$(call on_python,3.12,$(ALL_OBJECTS))
 	$(call on_python,3.14,$(ALL_OBJECTS))

@@ -5,6 +5,7 @@ import time
 from collections import Counter, defaultdict
 from pathlib import Path
 from statistics import mean
+from zlib import crc32
 
 import pytest
 
@@ -17,6 +18,8 @@ CLUSTER_WORKERS = 2
 """Number of workers that run real clusters. More clusters would starve each other on two cores."""
 CLUSTER_SECONDS = 5.0
 """Assumed CPU time of a test with real processes that was never measured."""
+PARTS = 20
+"""Each run of CI takes one of so many parts of the long tier."""
 
 
 def read_costs():
@@ -38,7 +41,20 @@ def tier_of(item, costs):
     return "quick" if item.nodeid.startswith(ALWAYS_QUICK) or function_of(item) not in costs else "full"
 
 
+def part_named(digits):
+    """The part that a commit's hash, or any hexadecimal number, chooses."""
+    return int(digits, 16) % PARTS
+
+
+def part_of(item):
+    """It depends on the name alone, so a part stays the same if only some files are collected."""
+    return crc32(item.nodeid.encode()) % PARTS
+
+
 def pytest_addoption(parser):
+    parser.addoption(
+        "--part", type=part_named, metavar="HASH", help=f"run one of {PARTS} parts, chosen by a commit's hash"
+    )
     parser.addoption("--tier", choices=TIERS, help="run only the tests of `make test`, `test-full` or `test-long`")
     parser.addoption("--record-costs", action="store_true", help="update tests/costs.txt for the tests that pass")
 
@@ -51,9 +67,13 @@ def pytest_configure(config):
 @pytest.hookimpl(tryfirst=True)  # before xdist reads the groups
 def pytest_collection_modifyitems(config, items):
     costs = read_costs()
-    if tier := config.option.tier:
-        config.hook.pytest_deselected(items=[item for item in items if tier_of(item, costs) != tier])
-        items[:] = [item for item in items if tier_of(item, costs) == tier]
+    tier, part = config.option.tier, config.option.part
+
+    def is_chosen(item):
+        return tier in (None, tier_of(item, costs)) and part in (None, part_of(item))
+
+    config.hook.pytest_deselected(items=[item for item in items if not is_chosen(item)])
+    items[:] = filter(is_chosen, items)
     if hasattr(config, "workerinput"):
         distribute(items, costs)
 
