@@ -176,6 +176,10 @@ impl DirectCalls {
         if let Ok(Some(request)) = self.request.try_lock().as_deref() {
             visit.call(&request.surroundings)?;
             visit.call(&request.host)?;
+            visit.call(&request.refuse_changes)?;
+        }
+        if let Ok(plans) = self.plans.try_lock() {
+            plans.values().flat_map(HashMap::values).try_for_each(|plan| plan.traverse(&visit))?;
         }
         visit.call(&self.begin)?;
         visit.call(&self.raised)?;

@@ -3,6 +3,7 @@
 
 use std::sync::atomic::AtomicBool;
 
+use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyString};
 
@@ -45,6 +46,12 @@ fn flag(value: &Bound<'_, PyAny>) -> PyResult<AtomicBool> {
 }
 
 impl Plan {
+    /// Shows the garbage collector what may lead back to the service.
+    pub fn traverse(&self, visit: &PyVisit<'_>) -> Result<(), PyTraverseError> {
+        let codecs = [&self.read_fields, &self.write_fields, &self.read_arguments, &self.write_result];
+        codecs.into_iter().chain([&self.cls, &self.function]).chain(&self.attach).try_for_each(|one| visit.call(one))
+    }
+
     /// Puts the fields of a row into an object. None: they are unusual, or another version has written them.
     pub fn read_fields(&self, row: &[u8], into: &Bound<'_, PyDict>) -> Option<()> {
         let (py, written) = (into.py(), row.strip_prefix(self.header.as_slice())?);
