@@ -14,7 +14,8 @@ messages still get through."""
 WATCH_CREDIT: Final = 10_000
 """Maximum unused time, in microseconds, that the watches of throttled clients can save up for a burst."""
 LONG_WORK: Final = 50_000
-"""Microseconds from which one piece of work could hide the other clients, as none is served meanwhile."""
+"""Duration in microseconds from which a call, read or watch counts as long. No other client is served meanwhile, so
+the others would seem idle afterwards."""
 
 
 class Meter:

@@ -1,8 +1,9 @@
 """Recovery of a replica whose votes are lost or cannot be trusted (OSDI'00; facts 5; docs/internals/recovery.md).
 
-The replica begins without votes. It sends nothing that counts until its recovery point is stable here. Everything
-that it forgot lies below that point, and all who vote above it ignore what the replica signed before. It does not
-count the votes of others either. It learns what is decided from f + 1 equal claims, and from fetched checkpoints.
+The replica begins without votes. It casts none until its recovery point is stable here. Everything that it forgot lies
+below that point, and all who vote above it ignore what the replica signed before. It does not count the votes of others
+for a batch either. It learns what is decided from f + 1 equal claims, and from fetched checkpoints. If it is stuck on
+an operation it says so, as a drop needs that from all (STUCK-6).
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ ASK_INTERVALS: Final = 3
 
 
 def settle(core: Core) -> None:
-    """REC-2: run one turn of a recovering replica. All other rules are suspended."""
+    """REC-2: run one turn of a recovering replica. It executes and catches up, but takes no part in agreement."""
     if core.recovery.request is None:
         begin(core)
     session_keys.settle(core)
