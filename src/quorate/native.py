@@ -16,7 +16,7 @@ import os
 import sys
 from typing import Final
 
-INTERFACE: Final = 71
+INTERFACE: Final = 72
 """Interface version that the extension must match."""
 
 

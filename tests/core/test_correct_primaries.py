@@ -1,4 +1,4 @@
-"""TIMER-5 and TIMER-7 where all replicas are correct, and links lose messages, or are slow: the primary stays."""
+"""TIMER-5 and PP-7 where all replicas are correct, and links lose messages, or are slow: the primary stays."""
 
 from __future__ import annotations
 
@@ -7,15 +7,13 @@ import random
 import pytest
 
 from quorate.config import Settings
-from quorate.core.retransmission import own_status
 from quorate.core.state import GAPS
 from quorate.messages.protocol import PrePrepare, Status
 from support.core.distant_groups import Asking, Far
 from support.core.group import Group
-from support.core.reach import Omitting, reasons, views
+from support.core.reach import reasons, views
 from support.core.slow_primary import Slow
 
-TIMEOUT = Settings().view_change_timeout_ms
 STATUS_INTERVAL = Settings().status_interval_ms
 
 
@@ -70,14 +68,14 @@ class Lossy(Far):
 @pytest.mark.parametrize(
     ("seed", "duration"), [(0, 2_000), *(pytest.param(seed, 6_000, marks=pytest.mark.long) for seed in range(3))]
 )
-def test_timer_7_where_one_message_of_a_hundred_is_lost_nobody_leaves(seed: int, duration: int) -> None:
+def test_pp_7_where_one_message_of_a_hundred_is_lost_nobody_leaves(seed: int, duration: int) -> None:
     """All replicas are correct, and the group goes on by STATUS."""
     lossy = Lossy(seed, 0.01)
     lossy.pass_time(duration)
-    assert [reason for reason in all_reasons(lossy.group) if "does not reach" in str(reason)] == []
+    assert all_reasons(lossy.group) == []
 
 
-def test_timer_7_a_link_that_takes_longer_than_the_way_round_makes_no_storm_of_status() -> None:
+def test_pp_7_a_link_that_takes_longer_than_the_way_round_makes_no_storm_of_status() -> None:
     """From primary 0 to replica 3 it takes 40 milliseconds, everywhere else 10; nothing is lost."""
     far = Far({(0, 3): 40}, 10)
     far.group.sent.clear()
@@ -128,33 +126,3 @@ def test_timer_5_what_is_lost_while_another_replica_is_down_is_not_the_primarys_
         group.advance(300)
     assert asking.executed(1) == asking.timestamp
     assert all_reasons(group) == []
-
-
-@pytest.mark.long
-def test_timer_7_what_was_waited_for_long_ago_is_forgotten() -> None:
-    """The link from the primary to replica 3 was bad for a few minutes, and nobody else's. Half a minute later
-    one proposal is late to it, and one to another."""
-    omitting = Omitting()
-    group = omitting.group
-    for _ in range(400):
-        omitting.ask()
-        omitting.leave_out(3, milliseconds=TIMEOUT // 4)
-    assert views(group) == [0] * 4
-    for _ in range(30):
-        group.now += 1_000_000
-        group.wall += 1_000_000
-        omitting.ask()
-    assert group.core(3).last_executed == 1 + omitting.timestamp
-    omitting.leave_out(2, 3, milliseconds=20)
-    assert views(group) == [0] * 4
-
-
-def test_timer_7_the_primary_lacks_none_of_its_proposals() -> None:
-    """Its STATUS may have been under way for long."""
-    asking = Asking()
-    group = asking.group
-    said = own_status(group.core(0))
-    asking.ask()
-    assert asking.executed(3) == 1
-    group.say(0, said, 3)
-    assert not group.core(3).reach.lacking

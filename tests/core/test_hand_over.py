@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
 from quorate.core import view_change
-from quorate.messages.protocol import NewView, Prepare, Status, ViewChange
+from quorate.lab.adversary.registry import make_traitor
+from quorate.lab.adversary.traitor import Conspiracy, Tools
+from quorate.messages.protocol import NewView, Prepare, PrePrepare, Status, ViewChange
 from support.core.client import Client
 from support.core.group import Group
 from support.core.hand_over import is_in_view, step_down
@@ -190,3 +194,20 @@ def test_timer_13_only_f_silent_primaries_are_excused_until_something_is_execute
     group.advance(1000)
     step_down(group, group.core(0).primary)
     assert timers.silent_primaries == 0
+
+
+@pytest.mark.parametrize("is_traitor", [False, True])
+def test_vc_8_a_traitor_neither_hands_over_nor_times_out(is_traitor: bool) -> None:
+    """Either would end its own attack."""
+    group = Group()
+    session = group.open_session()
+    if is_traitor:
+        tools = Tools(0, group.authenticators[0], group.configuration, Random(0), Conspiracy())
+        make_traitor([], tools, lambda: group.replicas[0])
+    leave_alone(group, 3)
+    group.advance(6000)
+    assert group.core(0).view == (0 if is_traitor else 1)
+    group.reaches = lambda sender, receiver, message: not isinstance(message, PrePrepare)
+    group.submit(group.request((b"add 1",), session, 1), 0)
+    group.advance(3000)
+    assert (group.core(0).view == 0) == is_traitor

@@ -1,5 +1,5 @@
-"""TIMER-5 to TIMER-7 where nobody is at fault: links that break or are slow, lost messages, fresh keys; and where the
-primary is, in ways that are hard to see."""
+"""TIMER-5, TIMER-6 and PP-7 where nobody is at fault: links that break or are slow, lost messages, fresh keys; and
+where the primary is, in ways that are hard to see."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from quorate.messages.protocol import (
     ViewChange,
 )
 from support.core.distant_groups import Asking, Far
-from support.core.reach import UNHEARD, reasons, views
+from support.core.reach import views
 from support.samples import long_except
 
 
@@ -43,7 +43,6 @@ def test_what_was_waited_for_in_the_last_view_is_not_the_next_primarys_fault(awa
     asking.ask(1, 2, 3)
     group.advance(5000)
     assert asking.executed(away) == 2
-    assert UNHEARD not in reasons(group, away)
     assert views(group) == [1, 1, 1]
 
 
@@ -134,7 +133,7 @@ def test_one_lost_proposal_and_a_backup_that_says_no_commit(offset: int) -> None
     group.reaches = lossy
     group.advance(3000)
     assert asking.executed(3) == 1
-    assert UNHEARD not in reasons(group, 3)
+    assert views(group) == [0, 0, 0, 0]
 
 
 class Proposing(Asking):
@@ -269,4 +268,4 @@ def test_the_shortest_period_of_session_keys_costs_nobody_the_view() -> None:
     for _ in range(1200):
         far.ask(0)
         far.group.advance(50)
-    assert UNHEARD not in [reason for number in range(4) for reason in reasons(far.group, number)]
+    assert views(far.group) == [0, 0, 0, 0]

@@ -9,9 +9,11 @@ from quorate.auth.authenticator import MAC_BYTES
 from quorate.config import Settings
 from quorate.core.state import CLIENTS_MAX, GAPS
 from quorate.core.suspicion import slow_primary
+from quorate.lab.sim.plan import ClientPlan, NetworkPlan, Plan
+from quorate.lab.sim.world import World
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode_envelope
 from quorate.messages.protocol import Batches, Prepare, PrePrepare, Request
-from support.core.compiled import BOTH_RULES
+from support.core.compiled import BOTH_RULES, needs_native
 from support.core.group import Group
 from support.core.slow_primary import MILLISECOND, SETTINGS, WHILE, Fetched, Slow, core_with
 
@@ -33,14 +35,14 @@ def test_timer_5_a_primary_that_proposes_late_is_left() -> None:
 def test_timer_5_one_that_proposes_as_fast_as_the_others_agree_stays() -> None:
     slow = Slow()
     for _ in range(5 * GAPS):
-        slow.ask(4)
+        slow.ask(2)
     assert slow.views == {0}
 
 
 @BOTH_RULES
-@pytest.mark.parametrize(("delay", "view"), [(45, 0), (55, 1)])
+@pytest.mark.parametrize(("delay", "view"), [(42, 0), (45, 1)])
 def test_timer_5_the_primary_has_time_to_receive_and_write_large_requests(rules, delay, view) -> None:
-    """Half a mebibyte excuses 40 ms, and 10 ms are nobody's fault."""
+    """Half a mebibyte excuses 40 ms, and 3 ms are nobody's fault."""
     slow = Slow(rules=rules)
     for _ in range(GAPS):
         slow.ask(delay, operation=bytes(512 << 10))
@@ -165,7 +167,7 @@ def test_timer_5_a_primary_that_stops_and_goes_is_slow() -> None:
 def test_timer_5_one_hitch_is_none_however_long() -> None:
     slow = Slow()
     for number in range(3 * GAPS):
-        slow.ask(800 if number % GAPS == 0 else 4)
+        slow.ask(800 if number % GAPS == 0 else 2)
     assert slow.views == {0}
 
 
@@ -264,7 +266,7 @@ def test_timer_5_half_of_the_clients_cannot_say_so(slow: int, fast: int, is_slow
 
 
 def test_timer_5_who_sees_that_another_has_left_is_less_patient() -> None:
-    group = core_with({b"client": 8000}, 1000)  # allowed are 4 * 1 ms and 5 ms
+    group = core_with({b"client": 6000}, 1000)  # allowed are 4 * 1 ms and 3 ms
     core = group.core(2)
     assert not slow_primary.judge(core)
     group.settle(2)
@@ -303,3 +305,12 @@ def test_the_clients_whose_gaps_are_kept_are_bounded() -> None:
     assert len(known.gaps) == CLIENTS_MAX
     assert b"first" in known.gaps
     assert len(known.gaps[b"first"]) == GAPS
+
+
+@pytest.mark.parametrize("rules", ["python", pytest.param("compiled", marks=needs_native)])
+def test_timer_5_a_primary_with_room_for_one_batch_may_wait_for_its_commit(rules) -> None:
+    clients = (ClientPlan(requests=150, think=0, verb="write"),)
+    plan = Plan(1, "calm", 4, Settings(batches_in_flight=1), NetworkPlan(), clients, safety=2_000_000, rules=rules)
+    outcome = World(plan).run()
+    assert (outcome.verdicts, outcome.views) == ((), 0)
+    assert outcome.completed >= 150

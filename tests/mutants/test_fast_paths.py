@@ -22,7 +22,6 @@ from quorate.client.reads import Answered
 from quorate.client.session import Completed
 from quorate.client.votes import Ballot, Votes
 from quorate.config import Settings
-from quorate.core import view_change
 from quorate.core.log import Phase, open_batch
 from quorate.core.new_view import Choice, compute_new_view
 from quorate.core.quorum import quorums_of
@@ -49,17 +48,7 @@ from quorate.messages.protocol import (
 )
 from quorate.messages.reads import READ_OPERATIONS_MAX, Answer, ReadReply
 from support.core.group import Group, total_of
-from support.core.reach import (
-    SETTINGS,
-    TIMEOUT,
-    Omitting,
-    core_that_has_waited,
-    leaves,
-    proposal,
-    propose,
-    view_after_one_long_trouble,
-    views,
-)
+from support.core.reach import SETTINGS, proposal, propose, view_beside_a_leaver, vote_after_prepares
 from support.core.slow_primary import WHILE, Fetched, Slow, core_with
 
 X, Y, START = b"x" * 32, b"y" * 32, CheckpointClaim(0, b"0" * 32)
@@ -623,9 +612,9 @@ def test_some_would_leave_a_slow_primary_and_others_would_not() -> None:
     left it is missing."""
 
     def views() -> set[int]:
-        group = core_with({b"client": 13_000}, 1000)
+        group = core_with({b"client": slow_primary.LEAST + 3_000}, 1000)
         known = group.core(2).pace
-        for number, gap in ((1, 13_000), (3, 15_000)):
+        for number, gap in ((1, slow_primary.LEAST + 3_000), (3, slow_primary.LEAST + 5_000)):
             core = group.core(number)
             core.pace.gaps = {b"client": deque([gap] * GAPS, maxlen=GAPS)}
             core.pace.agreements = deque(known.agreements, maxlen=GAPS)
@@ -684,7 +673,7 @@ def test_one_that_says_it_leaves_would_make_all_less_patient_for_ever() -> None:
             if number == GAPS:
                 slow.group.core(3).pace.is_slow = True
                 slow.group.settle(3)
-            slow.ask(8 if number > 3 * GAPS else 1)
+            slow.ask(slow_primary.LEAST // 1000 if number > 3 * GAPS else 1)
         return {slow.group.core(number).view for number in range(3)}
 
     assert views() == {0}
@@ -736,58 +725,13 @@ def test_who_was_told_something_else_would_stay() -> None:
         assert view_after_votes_for_another(1, 2) == 0
 
 
-def view_when_omitted_in_turn() -> int:
-    """That all are in, after the primary has left out another backup each time."""
-    omitting = Omitting()
-    for _ in range(20):
-        omitting.leave_out(1, 2, 3, milliseconds=TIMEOUT // 5)
-    return min(views(omitting.group))
-
-
-def test_a_primary_that_omits_another_one_each_time_would_stay() -> None:
-    assert view_when_omitted_in_turn() >= 1
-    with mutated(named("nobody counts how long it waits")):
-        assert view_when_omitted_in_turn() == 0
-
-
-def test_the_first_to_leave_would_leave_the_others_behind(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Replica 3 was the first. Every batch needs the other two now, and each has only one that could tell it."""
-    monkeypatch.setattr("quorate.core.hand_over.TIMEOUTS", 10**9)  # a lying primary does not hand over
-
-    def view() -> int:
-        omitting = Omitting()
-        view_change.start(omitting.group.core(3), 1, "this test")
-        omitting.group.settle(3)
-        omitting.group.run()
-        for _ in range(20):
-            omitting.leave_out(1, 2, milliseconds=TIMEOUT // 5)
-        return min(views(omitting.group))
-
-    assert view() >= 1
+def test_the_first_to_leave_would_leave_the_others_behind() -> None:
+    assert view_beside_a_leaver() == 1
     with mutated(named("who has left is not taken")):
-        assert view() == 0
+        assert view_beside_a_leaver() == 0
 
 
-def test_waits_that_are_far_apart_would_cost_a_view() -> None:
-    def view() -> int:
-        omitting = Omitting()
-        for _ in range(5):
-            omitting.leave_out(2, 3, milliseconds=TIMEOUT // 4)
-            omitting.group.advance(6 * TIMEOUT)
-        return omitting.group.core(3).view
-
-    assert view() == 0
-    with mutated(named("what was waited for long ago")):
-        assert view() > 0
-
-
-def test_one_long_trouble_would_cost_a_view() -> None:
-    assert view_after_one_long_trouble() == 0
-    with mutated(named("one long trouble")):
-        assert view_after_one_long_trouble() > 0
-
-
-def test_a_backup_that_hears_badly_would_leave_every_primary() -> None:
-    assert not leaves(core_that_has_waited(1, 2))
-    with mutated(named("a backup that hears badly")):
-        assert leaves(core_that_has_waited(1, 2))
+def test_one_liar_would_get_a_vote_for_a_batch_of_its_own() -> None:
+    assert vote_after_prepares(1, 2) is None
+    with mutated(named("f PREPAREs stand for a proposal")):
+        assert vote_after_prepares(1, 2) is not None

@@ -101,7 +101,7 @@ def test_early_1_the_primarys_prepare_vouches_for_nothing(rules) -> None:
 
 @BOTH_RULES
 def test_early_1_the_primary_is_not_among_the_others_who_have_its_proposal(rules) -> None:
-    """TIMER-7."""
+    """PP-7."""
     group = Group(4, EARLY, rules=rules)
     group.open_session()
     for sender, is_vouched in ((0, False), (2, False), (3, True)):

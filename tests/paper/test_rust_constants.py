@@ -50,7 +50,7 @@ SAME_NAME = {
     "replica/pace": {"core.state": "GAPS HITCHES CLIENTS_MAX", "core.suspicion.slow_primary": "LEAST SLOWER"},
     "replica/settle": {"core.checkpoints": "STUCK_ROUNDS_MAX PACE_MAX", "core.retransmission": "IDLE_FACTOR"},
     "replica/suspicion": {
-        "core.suspicion.unequal_primary": "SHARE PATIENCE LONGEST LACKS",
+        "core.missing_proposals": "AHEAD_MAX EAGER_TIMEOUTS",
         "core.suspicion.timers": "TIME_FOR_A_MEBIBYTE ROUND_TRIPS COPIES",
     },
     "replica/turns": {"runtime.awake_clock": "STANDSTILL LONG_TURN"},

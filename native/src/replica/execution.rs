@@ -114,10 +114,14 @@ impl Replica {
             }
             match self.state.tentative.take() {
                 Some(tentative) if tentative.batch.digest == batch.digest && tentative.view == self.state.view => {
+                    if self.python.settings.batches_in_flight == 1 {
+                        self.state.pace.busy_until = self.state.now; // `slow_primary.confirmed`
+                    }
                     self.finish(py, number, &batch, &tentative.executions)?;
                 }
                 None if self.is_ordinary(py, number, &batch)? => {
                     let Some(executions) = self.try_batch(py, number, &batch)? else { return self.leave(py) };
+                    self.note_execution(number);
                     self.answer(py, &batch, &executions, false)?;
                     self.finish(py, number, &batch, &executions)?;
                 }
@@ -490,8 +494,7 @@ impl Replica {
         if let Some(batch) = self.state.log.batch_of_python(py, &batch.digest)? {
             set!(batch, decoded, py.None());
         }
-        self.note_execution(number);
-        self.stop_waiting_for(py, number)?;
+        self.stop_waiting_for(number);
         if executions.iter().any(|execution| execution.is_new) {
             self.note_progress();
         }

@@ -190,9 +190,8 @@ impl Replica {
             )?;
         }
         set!(into, vouched, vouched);
-        set!(into, lasted, reach.lasted);
+        set!(into, eager_until, reach.eager_until);
         set!(into, is_two_faced, reach.is_two_faced);
-        set!(into, is_unheard, reach.is_unheard);
         Ok(())
     }
 

@@ -15,7 +15,7 @@ use crate::wire::Digest;
 const GAPS: usize = 13;
 const HITCHES: usize = 3;
 const CLIENTS_MAX: usize = 64;
-const LEAST: i64 = 10_000;
+const LEAST: i64 = 3_000;
 /// `slow_primary.TIME_FOR_A_BLOCK`.
 const TIME_FOR_A_BLOCK: i64 = 5_000;
 const SLOWER: i64 = 2;

@@ -308,32 +308,27 @@ impl Replica {
         Ok(true)
     }
 
-    /// `unequal_primary.voted`, for a PREPARE.
+    /// `watch.vote_arrived`, for a PREPARE: `unequal_primary.voted` and `missing_proposals.note_prepare`.
     fn voted(&mut self, number: u64, digest: &Digest) {
         let (faults, is_primary, own) =
             (self.python.settings.faults, self.is_primary(), 1 << self.python.settings.replica);
         let primary = self.primary();
         let (state, weak) = (&mut self.state, self.python.settings.weak);
         let slot = &state.log.slots[&number];
-        if slot.digest.as_ref() == Some(digest)
-            || is_primary
-            || faults == 0
-            || number <= state.last_executed
-            || state.reach.vouched.contains(&number)
-        {
+        if slot.digest.as_ref() == Some(digest) || is_primary || faults == 0 || number <= state.last_executed {
             return;
         }
         let voters = slot.prepares.iter().filter(|(sender, voted)| voted == digest && *sender != primary);
-        let others = voters.fold(state.leavers, |others, (sender, _)| others | 1 << sender) & !own;
-        if (others.count_ones() as usize) < weak {
+        let voters: u64 = voters.fold(0, |voters, (sender, _)| voters | 1 << sender);
+        let parked = slot.parked.as_ref().map(|parked| &parked.proposal.digest);
+        let is_told_another = slot.digest.is_some() || parked.is_some_and(|parked| parked != digest);
+        if is_told_another && ((voters | state.leavers) & !own).count_ones() as usize >= weak {
+            (state.reach.is_two_faced, state.reach.is_changed) = (true, true);
+        }
+        if state.reach.vouched.contains(&number) || (voters.count_ones() as usize) < weak {
             return;
         }
         state.reach.is_changed = true;
-        let parked = slot.parked.as_ref().map(|parked| &parked.proposal.digest);
-        if slot.digest.is_some() || parked.is_some_and(|parked| parked != digest) {
-            state.reach.is_two_faced = true;
-            return;
-        }
         let past: Vec<u64> =
             state.reach.vouched.iter().map(|(past, _)| *past).filter(|past| *past <= state.last_executed).collect();
         for past in past {

@@ -112,7 +112,7 @@ impl Replica {
     fn keeps_back_for(&self) -> i64 {
         let half = self.state.timers.timeout / 2;
         let allowed = if self.is_busy() { None } else { self.allowed_gap() };
-        allowed.map_or(half, |allowed| half.min(allowed / 2))
+        allowed.map_or(half, |allowed| half.min(allowed.max(self.patience()) / 2))
     }
 
     /// `large_requests.settle`.

@@ -31,6 +31,9 @@ impl Replica {
         if self.state.keys_due.is_some_and(|due| self.state.now >= due) {
             self.ask(py, |known| &known.settle_keys)?;
         }
+        if self.proposal_due().is_some_and(|due| self.state.now >= due) {
+            return self.leave(py);
+        }
         self.reconsider_parked();
         self.conclude(py)?;
         self.restate(py)?;
@@ -83,7 +86,7 @@ impl Replica {
             state.hashing.map(|_| state.now),
             state.commits_due,
             ring,
-            self.ask_at(),
+            self.proposal_due(),
             self.pass_on_at(),
             reads,
             self.awaits_due(py)?,
@@ -180,9 +183,6 @@ impl Replica {
     /// Whether `retransmission.settle` would send nothing. Then what else it does is done here.
     fn has_nothing_to_repeat(&mut self) -> bool {
         let now = self.state.now;
-        if self.ask_at().is_some_and(|due| now >= due) {
-            return false;
-        }
         if now >= self.state.timers.status_due {
             return self.passes_round_in_silence();
         }

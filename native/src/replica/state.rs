@@ -174,10 +174,8 @@ pub struct Pace {
 #[derive(Default)]
 pub struct Reach {
     pub vouched: Ordered<u64, (Digest, i64)>,
-    pub asked: u64,
-    pub lasted: i64,
+    pub eager_until: i64,
     pub is_two_faced: bool,
-    pub is_unheard: bool,
     pub is_changed: bool,
 }
 
@@ -204,7 +202,6 @@ pub struct Timers {
     pub wrong_until: i64,
     pub delayed_until: i64,
     pub status_due: i64,
-    pub status_said: i64,
     pub status_forced: i64,
     pub executed_at_status: i64,
     pub stuck_rounds: i64,

@@ -1,17 +1,15 @@
-//! `core.suspicion`: what the normal case tells of the primary's work (`watch`), `unequal_primary` and `timers`.
+//! `core.suspicion`: what the normal case tells of the primary's work (`watch`), and `timers`. Also the
+//! deadlines of `missing_proposals`.
 
 use pyo3::prelude::*;
 
 use super::batch::Batch;
 use super::state::Timed;
 use super::{Replica, Turn};
-use crate::python::{dict, get, number, set};
 
-/// See `unequal_primary`.
-const SHARE: i64 = 4;
-const PATIENCE: i64 = 2;
-const LONGEST: i64 = 2;
-const LACKS: usize = 3;
+/// See `missing_proposals`.
+const AHEAD_MAX: u64 = 16;
+const EAGER_TIMEOUTS: i64 = 10;
 /// Microseconds for each mebibyte of requests that waits (TIMER-10).
 const TIME_FOR_A_MEBIBYTE: i64 = 250_000;
 /// See `timers` (TIMER-14).
@@ -29,7 +27,7 @@ impl Replica {
         is_vouched: bool,
     ) -> PyResult<()> {
         let excused = (self.state.now - since).min(self.patience());
-        let heard = self.proposal_accepted(py, number, excused)?;
+        let heard = self.proposal_accepted(number, since);
         self.samples_proposed(py, number, batch, excused, heard)?;
         if !self.is_past(number) {
             self.watch_clock(batch, since, is_vouched);
@@ -37,70 +35,21 @@ impl Replica {
         Ok(())
     }
 
-    /// `unequal_primary.accepted`.
-    fn proposal_accepted(&mut self, py: Python<'_>, number: u64, excused: i64) -> PyResult<i64> {
-        let reach = &mut self.state.reach;
-        let Some((_, since)) = reach.vouched.remove(&number) else {
-            reach.is_changed |= reach.lasted != 0;
-            reach.lasted = 0;
-            return Ok(self.state.now);
-        };
-        reach.is_changed = true;
-        self.end_wait(py, since + excused)?;
-        Ok(since)
+    /// `missing_proposals.accepted`.
+    fn proposal_accepted(&mut self, number: u64, since: i64) -> i64 {
+        let Some(heard) = self.stop_waiting_for(number) else { return self.state.now };
+        let is_fetched = self.known_slot(number).frame.as_ref().is_none_or(|frame| frame.is_empty());
+        if is_fetched || since > heard + self.patience() {
+            self.state.reach.eager_until = self.state.now + EAGER_TIMEOUTS * self.state.timers.base;
+        }
+        heard
     }
 
-    /// `unequal_primary.executed`.
-    pub fn stop_waiting_for(&mut self, py: Python<'_>, number: u64) -> PyResult<()> {
-        let reach = &mut self.state.reach;
-        if let Some((_, since)) = reach.vouched.remove(&number) {
-            reach.is_changed = true;
-            self.end_wait(py, since)?;
-        }
-        Ok(())
-    }
-
-    /// `unequal_primary.end_wait`. What is not in `state::Reach` has stayed in Python.
-    fn end_wait(&mut self, py: Python<'_>, since: i64) -> PyResult<()> {
-        let now = self.state.now;
-        if now <= since + self.patience() {
-            return Ok(());
-        }
-        let reach = self.python.objects.reach.bind(py);
-        let counted_until = number!(reach, counted_until);
-        let (passed, mut waited) = (now - counted_until, now - since.max(counted_until));
-        if self.state.leavers == 0 {
-            waited = waited.min(LONGEST * self.python.settings.status_interval - self.state.reach.lasted);
-        }
-        self.state.reach.lasted += waited;
-        let limit = self.state.timers.timeout / PATIENCE;
-        let total = limit.min((number!(reach, waited) - passed / SHARE).max(0) + waited);
-        set!(reach, waited, total);
-        set!(reach, counted_until, now);
-        if total == limit && self.is_to_blame(reach.as_any())? {
-            self.state.reach.is_unheard = true;
-            dict!(reach, left).set_item(self.primary(), now)?;
-        }
-        Ok(())
-    }
-
-    /// `unequal_primary.is_to_blame`.
-    fn is_to_blame(&self, reach: &Bound<'_, PyAny>) -> PyResult<bool> {
-        let (now, timers) = (self.state.now, &self.state.timers);
-        let mut lacking = self.state.leavers;
-        for (replica, times) in dict!(reach, lacking).iter() {
-            let times: Vec<i64> = times.extract()?;
-            if times.len() == LACKS && times[0] > now - timers.timeout {
-                lacking |= 1 << replica.extract::<u64>()?;
-            }
-        }
-        let mut others = 0;
-        for (primary, left_at) in dict!(reach, left).iter() {
-            others += usize::from(
-                now < left_at.extract::<i64>()? + timers.limit && primary.extract::<u64>()? != self.primary(),
-            );
-        }
-        Ok(lacking.count_ones() as usize >= self.python.settings.faults && others < self.python.settings.weak)
+    /// Returns when f + 1 others had the proposal, if this backup has waited for it.
+    pub fn stop_waiting_for(&mut self, number: u64) -> Option<i64> {
+        let (_, since) = self.state.reach.vouched.remove(&number)?;
+        self.state.reach.is_changed = true;
+        Some(since)
     }
 
     /// `unequal_primary.is_past`.
@@ -196,21 +145,22 @@ impl Replica {
             || timers.wrong_since.is_some_and(|since| timers.wrong_until >= since + timers.timeout)
             || state.pace.is_slow
             || state.reach.is_two_faced
-            || state.reach.is_unheard
             || state.kept_out_from.is_some_and(|number| number <= state.last_executed)
     }
 
-    /// `unequal_primary.is_awaited`.
+    /// `missing_proposals.is_awaited`.
     pub fn is_proposal_awaited(&self) -> bool {
         self.state.reach.vouched.iter().any(|(number, _)| *number > self.state.last_executed)
     }
 
-    /// `unequal_primary.ask_at`.
-    pub fn ask_at(&self) -> Option<i64> {
-        let (state, reach) = (&self.state, &self.state.reach);
-        let known = reach.asked.max(state.last_executed);
-        let since = reach.vouched.iter().filter(|(number, _)| **number > known).map(|(_, (_, since))| *since).min()?;
-        let interval = self.python.settings.status_interval;
-        Some((since + self.patience()).max(state.timers.status_said + interval / 2 + self.patience()))
+    /// The earliest of `missing_proposals.due_times`. Python fetches the batch (PP-7).
+    pub fn proposal_due(&self) -> Option<i64> {
+        let state = &self.state;
+        let first = state.last_executed.max(state.log.low_watermark).max(state.log.covered) + 1;
+        let is_next = |number| (first..=state.last_executed + AHEAD_MAX).contains(number);
+        let missing =
+            state.reach.vouched.iter().filter(|(number, _)| is_next(number) && !state.parked.contains(number));
+        let since = missing.map(|(_, (_, since))| *since).min()?;
+        Some(since + if state.now < state.reach.eager_until { 0 } else { self.patience() })
     }
 }

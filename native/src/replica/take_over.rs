@@ -425,10 +425,8 @@ fn read_pace(pace: &Object<'_>) -> PyResult<Pace> {
 
 fn read_reach(reach: &Object<'_>) -> PyResult<Reach> {
     let mut read = Reach {
-        asked: read!(reach, asked),
-        lasted: number!(reach, lasted),
+        eager_until: number!(reach, eager_until),
         is_two_faced: read!(reach, is_two_faced),
-        is_unheard: read!(reach, is_unheard),
         ..Reach::default()
     };
     for (number, vouched) in dict!(reach, vouched).iter() {
@@ -458,7 +456,6 @@ fn read_timers(timers: &Object<'_>) -> PyResult<Timers> {
         wrong_until: number!(timers, wrong_until),
         delayed_until: number!(timers, delayed_until),
         status_due: number!(timers, status_due),
-        status_said: number!(timers, status_said),
         status_forced: number!(timers, status_forced),
         executed_at_status: number!(timers, executed_at_status),
         stuck_rounds: number!(timers, stuck_rounds),

@@ -6,6 +6,7 @@ Every rule takes the `Core` as its first argument. One owner drives it, and noth
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Container
 from typing import TYPE_CHECKING, Final
 
 from quorate import features
@@ -84,6 +85,8 @@ class Core:
         self.quorums: Final = quorums_of(self.replica_count)
         self.settings: Final[Settings] = configuration.settings
         self.signs_everything: Final = configuration.settings.replica_authentication == "signature"
+        self.certifies_proposals: Final = self.signs_everything and not self.settings.early_proposals
+        """Whether a prepared certificate contains the signed PRE-PREPARE (VC-4)."""
         self.keeps_claimed_nulls: Final = configuration.format == 1
         """Whether NEW-VIEWs are computed as in release 0.1 (see `new_view.compute_new_view`)."""
         self.configured_format: Final = configuration.state_format
@@ -130,6 +133,8 @@ class Core:
         self.links = Links()
         self.pace = Pace()
         self.reach = Reach()
+        self.accomplices: Container[int] = ()
+        """The primaries whose views this replica never ends of its own accord. Only the lab's traitors have any."""
         self.keys = SessionKeys()
         self.recovery = OwnRecovery()
         self.mode = Mode.NORMAL

@@ -66,12 +66,15 @@ def execute_batch(core: Core, sequence_number: int, batch: OpenBatch) -> bool:
         core.tentative = None
         if tentative.view != core.view:  # its tentative replies name a different view than its peers'
             answer(core, tentative.executions)
+        slow_primary.confirmed(core)
         finish(core, sequence_number, batch, tentative.executions)
     else:
         undo_tentative(core)
         executions = try_batch(core, sequence_number, batch)
         if executions is None:
             return False
+        if batch.frames:
+            slow_primary.executed(core, sequence_number)
         answer(core, executions)
         finish(core, sequence_number, batch, executions)
     return True
@@ -267,7 +270,7 @@ def finish(core: Core, sequence_number: int, batch: OpenBatch, executions: list[
     """Finalise a committed batch: advance `last_executed`, apply its side effects, and checkpoint if due."""
     core.last_executed = sequence_number
     batch.decoded = None
-    watch.executed(core, sequence_number, batch, any(execution.verdict.is_new for execution in executions))
+    watch.executed(core, sequence_number, any(execution.verdict.is_new for execution in executions))
     for request, _, revoked, recovery in executions:
         for client in revoked:  # after the reply: an administrator may have revoked itself
             shut_out(core, client)
@@ -380,7 +383,7 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
     results: list[bytes | None] = []
     limit, size = core.settings.reply_bytes_max, 0
     budget = fill_budget(core)
-    operations = request.operations[: core.guard.allowance(request.client, tables.time)]
+    operations = request.operations[: core.guard.take_allowance(request.client, tables.time)]
     suspended = tables.penalties.expire(request.client, tables.time)
     for position, operation in enumerate(operations, core.guard.first_position):
         if size > limit or (budget is not None and budget[0] < 0):

@@ -215,7 +215,7 @@ class Guard:
         self.timer_client = b""
         """The key that has set the running timer. It is empty until a tick's first timer begins."""
         self.served: Final[set[bytes]] = set()
-        """The keys without concurrent calls that have used their `allowance` in the running tick or batch."""
+        """The suspended keys that have had their one call in the running tick, or in the running batch's requests."""
         self.dropped_at = 0
         """The last batch that was executed without one of its operations (STUCK-6)."""
         self.interruption: Interruption | None = None
@@ -253,11 +253,12 @@ class Guard:
 
     def postpones_timer(self, context: Context) -> bool:
         """STUCK-8: whether the timer that has begun must wait for the next tick."""
-        return self.is_interrupted(context.sequence_number) or self.allowance(self.timer_client, context.time) == 0
+        return self.is_interrupted(context.sequence_number) or self.take_allowance(self.timer_client, context.time) == 0
 
-    def allowance(self, client: bytes, time: int) -> int | None:
-        """STUCK-8: how many calls a key's next request or timer may run, or None for all. A key that is suspended from
-        concurrent calls gets one in a tick, and one in a batch's requests. That begins here if its share is dropped."""
+    def take_allowance(self, client: bytes, time: int) -> int | None:
+        """STUCK-8: grant calls to a key's next request or timer. Return their number, or None for all. A key that is
+        suspended from concurrent calls gets one in a tick, and one in a batch's requests. That begins here if its share
+        is dropped."""
         if CONCURRENT_CALLS not in self._penalties.suspensions(client, time):
             if share_of(client) not in self.dropped:
                 return None

@@ -27,6 +27,8 @@ def heard_status(core: Core, message: Status) -> None:
     A liar can pretend that. So the pause between two hand-overs doubles each time, whoever asked."""
     if not core.is_primary or message.view <= core.view or not message.is_changing_view:
         return
+    if core.primary in core.accomplices:
+        return
     if message.replica not in leavers(core):
         return  # the peer is recovering, or its VIEW-CHANGE has not arrived
     hand_overs, wait = core.hand_overs, TIMEOUTS * core.timers.base

@@ -201,10 +201,10 @@ def receive(core: Core, waiting: Waiting, is_new: bool) -> None:
 
 def keeps_back_for(core: Core) -> int:
     """Return the current delay before forwarding a request (SEP-4): half the view-change timeout, and while the primary
-    is idle at most half the allowed proposal delay (TIMER-5)."""
+    is idle at most half the allowed proposal delay (TIMER-5) or half of `Core.patience`, whichever is longer."""
     half = core.timers.timeout // 2
     allowed = None if slow_primary.is_busy(core) else slow_primary.allowed(core)
-    return half if allowed is None else min(half, allowed // 2)
+    return half if allowed is None else min(half, max(allowed, core.patience) // 2)
 
 
 def pass_on_at(core: Core) -> int | None:

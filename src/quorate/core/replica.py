@@ -17,6 +17,7 @@ from quorate.core import (
     guard,
     hand_over,
     large_requests,
+    missing_proposals,
     newcomers,
     normal_case,
     pings,
@@ -37,7 +38,7 @@ from quorate.core.ports import Authenticator, Entropy, Opened, Service
 from quorate.core.report import ReplicaReport, report_of
 from quorate.core.reserve import Space
 from quorate.core.state import Mode, check_invariants
-from quorate.core.suspicion import slow_primary, timers, unequal_primary
+from quorate.core.suspicion import slow_primary, timers
 from quorate.core.tables import TablesSnapshot
 from quorate.messages import protocol
 from quorate.messages.proofs import Attest
@@ -268,9 +269,7 @@ class Replica:
         if core.mode in (Mode.LOST_VOTES, Mode.ENDED):
             return None
         due = timers.deadlines(core)
-        ask_at = unequal_primary.ask_at(core)
-        if ask_at is not None:
-            due.append(ask_at)
+        due += missing_proposals.due_times(core).values()
         pass_on_at = large_requests.pass_on_at(core)
         if pass_on_at is not None:
             due.append(pass_on_at)
@@ -320,6 +319,7 @@ def take_part(core: Core) -> None:
     """Run the rules of a voting replica for one event loop turn."""
     session_keys.settle(core)
     reconsider_parked(core)
+    missing_proposals.settle(core)
     conclude(core)
     while stuck.settle(core):
         conclude(core)
@@ -329,7 +329,7 @@ def take_part(core: Core) -> None:
     reason = timers.expired(core)
     if reason is None and epochs.who_is_kept_out(core) is not None:
         reason = "a replica that has recovered cannot enter it"
-    if reason is not None:
+    if reason is not None and not (core.mode is Mode.NORMAL and core.primary in core.accomplices):
         view_change.start(core, core.view + 1, reason)
         conclude(core)
     if order_tick(core):

@@ -16,6 +16,7 @@ from quorate.core import (
     checkpoints,
     hand_over,
     large_requests,
+    missing_proposals,
     pings,
     session_keys,
     state_transfer,
@@ -26,7 +27,6 @@ from quorate.core.log import Phase, Slot, open_batch
 from quorate.core.normal_case import decide
 from quorate.core.ports import Opened
 from quorate.core.state import Mode
-from quorate.core.suspicion import unequal_primary
 from quorate.errors import MalformedMessage
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import (
@@ -63,8 +63,6 @@ ASK_ALL_AFTER: Final = 1
 
 def settle(core: Core) -> None:
     """Send a STATUS if it is due, and ask for batches that are missing."""
-    if unequal_primary.asks(core):
-        say_status(core)
     is_catching_up = checkpoints.is_catching_up(core)
     if core.missing and (core.network.round_trip or is_catching_up) and core.transfer is None:
         want_ahead(core, FETCH_MAX if is_catching_up else AHEAD_MAX)
@@ -120,7 +118,7 @@ def lacks_something(core: Core) -> bool:
     return (
         core.mode is not Mode.NORMAL
         or bool(core.missing)
-        or unequal_primary.is_awaited(core)
+        or missing_proposals.is_awaited(core)
         or core.log.highest_proposed > core.last_executed
         or len(core.waiting) > 0
         or any(executed > core.last_executed for executed, _ in core.peer_marks.values())
@@ -171,7 +169,6 @@ def on_status(core: Core, opened: Opened) -> None:
     assert isinstance(message, Status)
     peer = message.replica
     hear_marks(core, message)
-    unequal_primary.heard_status(core, message)
     hand_over.heard_status(core, message)
     has_advanced = advance_lease(core, message)
     if core.now < core.answered_status.get(peer, -core.status_interval) + core.status_interval // 2:
@@ -372,7 +369,7 @@ def whom_to_ask(core: Core, digests: tuple[bytes, ...]) -> list[int]:
         return holders[: core.quorums.weak]  # a single slow one could keep this replica behind for ever
     if tries >= ASK_ALL_AFTER or core.primary == core.replica_id:
         return state_transfer.others(core)
-    return [likely_holder(core, digests)]
+    return missing_proposals.holders(core, digests) or [likely_holder(core, digests)]
 
 
 def is_on_its_way(core: Core, digest: bytes) -> bool:
@@ -416,6 +413,9 @@ def on_fetch_batches(core: Core, opened: Opened) -> None:
     if reason is not None:
         admission.refuse(core, message, reason)
         return
+    for slot in core.log.slots.values() if core.certifies_proposals and core.mode is Mode.NORMAL else ():
+        if slot.frame and slot.digest in message.digests and core.primary != message.replica:
+            repeat_proposal(core, message.replica, slot)  # PP-7
     send_batches(core, message.replica, message.digests)
     large_requests.note_fetched(core, message.digests)
 
@@ -487,6 +487,7 @@ def forget_needless(core: Core) -> None:
         return
     covered = 0 if core.transfer is None else core.transfer.sequence_number
     needed = {slot.decided for number, slot in core.log.slots.items() if number > covered}
+    needed |= {vouched.digest for vouched in core.reach.vouched.values()}
     needed |= {slot.digest for slot in core.log.slots.values()}
     needed |= {slot.parked.digest for slot in core.log.slots.values() if slot.parked is not None}
     for view_change, _ in core.views.view_changes.values():

@@ -346,37 +346,21 @@ class Vouched(NamedTuple):
 
 
 class Reach:
-    """Evidence that the primary equivocates or withholds proposals (TIMER-6, TIMER-7). Times are in microseconds."""
+    """What the PREPAREs of other backups show of the primary's proposals (PP-7, TIMER-6)."""
 
     def __init__(self) -> None:
         self.vouched: dict[int, Vouched] = {}
         """Proposals that f + 1 others have accepted and this backup has not, by sequence number."""
-        self.asked = 0
-        """The highest sequence number requested from peers."""
-        self.lacking: dict[int, deque[int]] = {}
-        """The last times at which each peer reported missing a proposal that prepared here."""
+        self.eager_until = 0
+        """Until when a missing proposal is not waited for."""
         self.is_two_faced = False
-        """Whether the primary has equivocated (TIMER-6)."""
-        self.waited = 0
-        """Recent time spent waiting for proposals that peers already had (TIMER-7)."""
-        self.lasted = 0
-        """Time counted so far for the current outage."""
-        self.counted_until = 0
-        """End of the last counted wait."""
-        self.is_unheard = False
-        """Whether the primary is blamed for overdue proposals."""
-        self.left: dict[int, int] = {}
-        """When each primary was last abandoned under TIMER-7."""
+        """Whether the primary has equivocated."""
 
     def begin(self) -> None:
         """Reset the per-view evidence."""
         self.vouched.clear()
-        self.lacking.clear()
-        self.asked = 0
+        self.eager_until = 0
         self.is_two_faced = False
-        self.is_unheard = False
-        self.waited = 0
-        self.lasted = 0
 
 
 class Scrub:

@@ -6,13 +6,13 @@ Rule: leave a primary that proposes late although it has nothing else to do.
 1. Now and then each client sends one request to all replicas, so that the backups know that it waits.
 2. The *gap* is the time from that request to its proposal, if no other requests were in progress meanwhile.
 3. The primary is slow if, for more than half of the clients, the mean gap exceeds `slow_primary_factor` times the time
-   that the replicas then need to agree, plus 10 ms, plus the time for a round trip (LINK-3). The mean is of the last 13
+   that the replicas then need to agree, plus 3 ms, plus the time for a round trip (LINK-3). The mean is of the last 13
    gaps without the 3 longest, as any machine stands still now and then.
 4. Exception: f + 1 other replicas were the primary before, and not f + 1 of them were much faster. Then the network or
    the machines are slow. The exception ends after `view_change_timeout_max_ms`, as what the others showed may have been
    a passing trouble. So where all are slow, one view is lost in each such time.
 
-Example: the replicas agree within 2 ms, and the factor is 4. Gaps of 30 ms exceed 18 ms, so the primary is left.
+Example: the replicas agree within 2 ms, and the factor is 4. Gaps of 30 ms exceed 11 ms, so the primary is left.
 
 The primary is not blamed for what a client does:
 
@@ -20,7 +20,7 @@ The primary is not blamed for what a client does:
   half of the longest gap that is allowed has passed (SEP-4), and its gap begins then.
 - A request that the client sent to the primary alone, or with MACs that do not hold at the backups: they have to fetch
   it, or wait until others vouch for it. The first moments of that (SEP-3) are subtracted from the gap. The gap ends at
-  the latest when f + 1 others have the proposal (TIMER-7).
+  the latest when f + 1 others have the proposal (PP-7).
 - Many bytes: the primary has to receive, hash and write them before its proposal leaves, which the agreement does not
   show. For each 64 KiB of the client's requests that wait, 5 ms are subtracted from the gap. So is the network's time
   for the batch.
@@ -48,7 +48,7 @@ from quorate.core.log import OpenBatch
 from quorate.core.state import CLIENTS_MAX, GAPS, Mode, Ordered, Sample
 from quorate.messages.protocol import Request
 
-LEAST: Final = 10 * MILLISECOND
+LEAST: Final = 3 * MILLISECOND
 """Constant slack added to the allowed delay between a request and its proposal."""
 TIME_FOR_A_BLOCK: Final = 5 * MILLISECOND
 """Time allowed for the primary to receive, hash and write `BLOCK_BYTES`, even on a busy machine."""
@@ -88,7 +88,7 @@ def proposed(core: Core, sequence_number: int, batch: OpenBatch, excused: int, h
     """Stop timing the sampled requests in an accepted proposal.
 
     *excused* is how long the proposal waited here for requests, or for other backups' PREPAREs: the clients may have
-    caused that, and the primary cannot know. *heard* is when f + 1 others had the proposal (TIMER-7): the measured
+    caused that, and the primary cannot know. *heard* is when f + 1 others had the proposal (PP-7): the measured
     delays end then at the latest."""
     pace = core.pace
     for request in batch.requests if pace.samples else ():
@@ -140,6 +140,13 @@ def executed(core: Core, sequence_number: int) -> None:
             pace.hurried = max(0, pace.hurried - 1)
         pace.proposed = None
         pace.pending_gaps.clear()
+
+
+def confirmed(core: Core) -> None:
+    """Note that a tentative batch has committed. That may be as late as `commit_delay_ms` (COM-3), and excuses only a
+    primary that had no room for another batch meanwhile."""
+    if core.settings.batches_in_flight == 1:
+        core.pace.busy_until = core.now
 
 
 def end_turn(core: Core) -> None:

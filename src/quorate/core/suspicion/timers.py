@@ -12,7 +12,7 @@ TIMER-3  A view in which nothing new was executed doubles the timeout, up to a l
 TIMER-4  A primary is left whose proposed times are behind this replica's clock, or ahead of it, by more than
          `clock_skew_ms` for a whole timeout (P12). This replica's own delay is subtracted first.
 TIMER-5  A slow primary is left: see `slow_primary` (P8).
-TIMER-6, TIMER-7  A primary that does not tell all replicas the same is left: see `unequal_primary` (P2, B9).
+TIMER-6  A primary that equivocates is left: see `unequal_primary` (P2).
 TIMER-8  A replica that lags behind f + 1 others gives the primary another timeout, as long as it has executed something
          in the last one: the others have what it waits for. All of these together end at `view_change_timeout_max_ms`.
 TIMER-9  A replica that worked for so long that it heard nobody does not count that time. It gives the others as much
@@ -188,7 +188,9 @@ def restate(core: Core) -> None:
         timers.timed = pending
         timers.started = max(core.now, core.pace.worked_until)
         timers.lagged_since = None
-    elif pending is not None and core.now >= rings_at(core) and is_own_fault(core):
+    elif (
+        pending is not None and core.now >= rings_at(core) and (core.primary in core.accomplices or is_own_fault(core))
+    ):
         timers.started = core.now
 
 
@@ -303,8 +305,6 @@ def expired(core: Core) -> str | None:
         return "the primary proposes late"
     if core.reach.is_two_faced:
         return "the primary told others something else"
-    if core.reach.is_unheard:
-        return "what the primary proposes to others does not reach this replica"
     return None
 
 

@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import ClusterConfiguration
+from quorate.core.replica import Replica
 from quorate.errors import ConfigurationError
 from quorate.lab.adversary.clients.backups_only import BackupsOnly
 from quorate.lab.adversary.clients.big_mac import BigMac
@@ -170,9 +171,16 @@ DRAWN_STRATEGIES_OF_CLIENTS: Final = tuple(
 
 def make_traitor(names: Sequence[str], tools: Tools, make: MakeProcess) -> Process:
     """Create a Byzantine replica with the named strategies. The first one is innermost."""
-    inner = next((PROCESSES[name](make, tools) for name in names if name in PROCESSES), None)
+
+    def corrupt() -> Process:
+        """A correct replica would step down or suspect a fellow traitor, and so end the attack."""
+        if isinstance(process := make(), Replica):
+            process.core.accomplices = tools.conspiracy.authenticators
+        return process
+
+    inner = next((PROCESSES[name](corrupt, tools) for name in names if name in PROCESSES), None)
     strategies = [_find(STRATEGIES, name)(tools) for name in names if name not in PROCESSES]
-    return Traitor(make() if inner is None else inner, strategies)
+    return Traitor(corrupt() if inner is None else inner, strategies)
 
 
 def make_liar(

@@ -115,7 +115,7 @@ class SwitchableCore:
 
     def behave(self) -> None:
         """Resume correct behaviour. A core that its own strategies crashed stays stopped."""
-        self.lies = ()
+        self.lies = self._replica.core.accomplices = ()
         if not self.failure:
             self._process = self._replica
 

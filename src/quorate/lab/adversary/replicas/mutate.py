@@ -47,7 +47,9 @@ class Mutate(Strategy):
 
     def _mutated(self, message: Message) -> Message | None:
         """Return *message* with one random field mutated, or None if the result cannot be encoded and decoded."""
-        name = self.tools.random.choice([f.name for f in fields(message) if f.name not in ("replica", "client")])
+        if not (names := [f.name for f in fields(message) if f.name not in ("replica", "client")]):
+            return None
+        name = self.tools.random.choice(names)
         value = getattr(message, name)
         key = (type(message).__name__, name)
         other = self._other(value, self._earlier.get(key, value))

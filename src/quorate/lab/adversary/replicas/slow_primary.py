@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from quorate.core.effects import Broadcast, Effect
+from quorate.core.effects import Broadcast, Effect, Send
 from quorate.lab.adversary.drawer import Delaying
 from quorate.lab.adversary.traitor import Tools
 from quorate.messages.protocol import PrePrepare
@@ -20,8 +20,8 @@ class SlowPrimary(Delaying):
         self._delay = tools.random.choice((10_000, 40_000, 120_000, 350_000))
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
-        """Delay PRE-PREPAREs, and pass on everything else."""
-        if isinstance(effect, Broadcast) and isinstance(effect.message, PrePrepare):
+        """Delay PRE-PREPAREs, also retransmitted ones, and pass on everything else."""
+        if isinstance(effect, Broadcast | Send) and isinstance(effect.message, PrePrepare):
             self.hold(effect, now + self._delay)
             return ()
         return (effect,)

@@ -92,7 +92,6 @@ const REASONS = {
   "a replica that has recovered cannot enter it": "a replica that has recovered cannot enter the present view",
   "the primary proposes late": "the primary seems too slow",
   "the primary's clock is wrong": "the primary's clock seems wrong",
-  "what the primary proposes to others does not reach this replica": "proposals were missing too often",
   "f + 1 others left the view": "f + 1 others have asked for a later view",
   "the primary left the view": "the primary has asked for a later view",
   "a replica waits alone for the next view": "another replica waits alone for the next view",
