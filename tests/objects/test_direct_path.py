@@ -1,7 +1,9 @@
 """The fast path against `objects.execution`: equal answers, rows and charges, however calls are grouped."""
 
 import decimal
+import gc
 import sys
+import weakref
 from collections import Counter, deque
 from dataclasses import dataclass
 from decimal import Decimal
@@ -14,6 +16,7 @@ import msgspec
 import pytest
 
 import quorate
+from objects.test_declared_checks import replica_of
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
 from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, decode_answer, encode_plain
@@ -312,3 +315,20 @@ def test_a_call_that_raises_takes_it(monkeypatch):
         assert not isinstance(
             decode_answer(service.execute(operation("Simple", "refuse", 1), context)), ReturnedWithTypes
         )
+
+
+def test_a_service_that_has_used_it_is_freed():
+    @quorate.replicated
+    class Tally:
+        count: int = 0
+
+        def add(self) -> None:
+            self.count += 1
+
+    replica = replica_of(Tally)
+    for _ in range(3):
+        replica.open(Tally, "a").add()
+    service = weakref.ref(replica.service)
+    del replica
+    gc.collect()
+    assert service() is None
