@@ -1,8 +1,9 @@
-"""PP-7: the PREPAREs of f + 1 backups stand for a proposal that a backup lacks."""
+"""PP-7, PP-8: the PREPAREs of f + 1 backups stand for a proposal that a backup lacks."""
 
 import pytest
 from msgspec.structs import replace
 
+from quorate.core.estimates import BLOCK_BYTES
 from quorate.core.log import Phase
 from quorate.core.missing_proposals import AHEAD_MAX, EAGER_TIMEOUTS
 from quorate.messages.protocol import Batches, FetchBatches, Prepare, PrePrepare
@@ -109,3 +110,57 @@ def test_pp_7_a_laggard_fetches_only_the_next_batches(rules):
             group.say(voter, Prepare(0, number, number.to_bytes(32), voter), 3)
     group.advance(group.core(3).patience // MILLISECOND)
     assert len(group.core(3).missing) == AHEAD_MAX
+
+
+def without_the_primarys_votes(**options):
+    """Replica 3 is left out, and no batch prepares without it."""
+    omitting = Omitting(4, replace(SETTINGS, early_proposals=True), **options)
+    omitting.group.reaches = lambda sender, receiver, message: (
+        omitting.reaches(sender, receiver, message) and not (sender == 0 and isinstance(message, Prepare))
+    )
+    assert omitting.lag_after_waiting(3) == 0
+    return omitting
+
+
+def pushes(group):
+    """How many BATCHES were sent without a question."""
+    return sum(isinstance(message, Batches) for _, message in group.sent) - len(fetches(group))
+
+
+@BOTH_RULES
+def test_pp_8_a_backup_whose_vote_is_needed_gets_batches_without_asking(rules):
+    omitting = without_the_primarys_votes(rules=rules)
+    group, reaches = omitting.group, omitting.group.reaches
+    group.reaches = lambda *ends: reaches(*ends) and not isinstance(ends[2], FetchBatches)
+    for _ in range(3 * AHEAD_MAX):
+        omitting.ask(3)
+        assert omitting.lag(3) == 0
+    assert [len(batches) for batches in group.core(3).reach.pushed_here.values()] <= [AHEAD_MAX]
+
+
+@BOTH_RULES
+def test_pp_8_pushing_ends_after_a_timeout(rules):
+    omitting = without_the_primarys_votes(rules=rules)
+    omitting.group.sent.clear()
+    omitting.ask()
+    assert pushes(omitting.group) == 1
+    omitting.group.advance(TIMEOUT)
+    omitting.ask()
+    assert pushes(omitting.group) == 1
+
+
+@BOTH_RULES
+def test_pp_8_nothing_is_pushed_to_a_backup_that_is_not_needed(rules):
+    omitting = Omitting(rules=rules)
+    omitting.lag_after_waiting(3)
+    omitting.ask(3)
+    assert pushes(omitting.group) == 0
+
+
+def test_pp_8_a_large_batch_is_not_pushed():
+    omitting = without_the_primarys_votes()
+    group = omitting.group
+    omitting.omitted.clear()
+    group.sent.clear()
+    group.submit(group.request((b"add 1" + b" " * BLOCK_BYTES,), omitting.session, 2))
+    assert (group.core(3).last_executed, pushes(group)) == (3, 0)

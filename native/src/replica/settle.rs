@@ -183,6 +183,9 @@ impl Replica {
     /// Whether `retransmission.settle` would send nothing. Then what else it does is done here.
     fn has_nothing_to_repeat(&mut self) -> bool {
         let now = self.state.now;
+        if self.state.reach.last_pushed.is_some_and(|number| self.state.log.highest_proposed > number) {
+            return false; // PP-8
+        }
         if now >= self.state.timers.status_due {
             return self.passes_round_in_silence();
         }

@@ -175,6 +175,8 @@ pub struct Pace {
 pub struct Reach {
     pub vouched: Ordered<u64, (Digest, i64)>,
     pub eager_until: i64,
+    /// `last_pushed`, if `push_until` has a peer. Only Python changes them.
+    pub last_pushed: Option<u64>,
     pub is_two_faced: bool,
     pub is_changed: bool,
 }

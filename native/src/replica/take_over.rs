@@ -426,6 +426,7 @@ fn read_pace(pace: &Object<'_>) -> PyResult<Pace> {
 fn read_reach(reach: &Object<'_>) -> PyResult<Reach> {
     let mut read = Reach {
         eager_until: number!(reach, eager_until),
+        last_pushed: if dict!(reach, push_until).is_empty() { None } else { read!(reach, last_pushed) },
         is_two_faced: read!(reach, is_two_faced),
         ..Reach::default()
     };

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate.core import missing_proposals
 from quorate.core.context import Core
 from quorate.core.disk_table import OUT_OF_TURN
 from quorate.core.log import OpenBatch, Slim
@@ -386,8 +387,8 @@ def accept_fetch(core: Core, message: FetchBatches) -> Reason:
 
 
 def accept_batches(core: Core, message: Batches, envelope: Envelope) -> Reason:
-    """FETCH-2: accept fetched batches only while some are missing."""
-    return None if core.missing else UNWANTED
+    """FETCH-2: accept fetched batches only while some are missing, or may be pushed (PP-8)."""
+    return None if core.missing or missing_proposals.is_eager(core) else UNWANTED
 
 
 def _not_in_view(core: Core, view: int) -> str:

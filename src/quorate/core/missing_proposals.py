@@ -6,14 +6,19 @@ that to the others anyway.
 
 The proposal may merely be late, so the backup first waits a little. It does not wait if it had to do without another
 one lately.
+
+PP-8: if a batch cannot prepare without that backup, all would wait for its round trip. So a backup that is asked for
+such a batch sends the next small ones along with its PREPAREs.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from typing import Final
 
 from quorate.core.context import Core
-from quorate.core.log import Parked, Slot
+from quorate.core.estimates import BLOCK_BYTES
+from quorate.core.log import OpenBatch, Parked, Phase, Slot
 from quorate.core.state import Mode, Vouched
 
 AHEAD_MAX: Final = 16
@@ -37,11 +42,16 @@ def is_awaited(core: Core) -> bool:
     return max(core.reach.vouched, default=0) > core.last_executed
 
 
+def is_eager(core: Core) -> bool:
+    """Whether a proposal was missing here lately."""
+    return core.now < core.reach.eager_until
+
+
 def due_times(core: Core) -> dict[int, int]:
     """Return when to stop waiting for each missing proposal, by sequence number."""
     if not core.reach.vouched or core.mode is not Mode.NORMAL or core.transfer is not None:
         return {}
-    wait = 0 if core.now < core.reach.eager_until else core.patience
+    wait = 0 if is_eager(core) else core.patience
     first = max(core.last_executed, core.log.low_watermark, core.log.covered) + 1
     return {
         number: vouched.since + wait
@@ -58,7 +68,7 @@ def settle(core: Core) -> None:
         (digest, since), slot = core.reach.vouched[number], core.log.slot(number)
         if slot.digest is not None or slot.decided not in (None, digest):
             del core.reach.vouched[number]
-        elif (batch := core.log.batch(digest)) is None:
+        elif (batch := _batch_of(core, digest)) is None:
             core.missing[digest] = 0
         elif core.certifies_proposals:  # the signed proposal was sent ahead of the batch, or a STATUS will bring it
             del core.reach.vouched[number]
@@ -66,6 +76,11 @@ def settle(core: Core) -> None:
             slot.parked = Parked(digest, batch, b"", since)
             core.parked.add(number)
             core.touched.add(number)
+
+
+def _batch_of(core: Core, digest: bytes) -> OpenBatch | None:
+    pushed = (batch for batches in core.reach.pushed_here.values() for batch in batches if batch.digest == digest)
+    return core.log.batch(digest) or next(pushed, None)
 
 
 def accepted(core: Core, slot: Slot, since: int) -> int:
@@ -86,3 +101,35 @@ def holders(core: Core, digests: tuple[bytes, ...]) -> list[int]:
             voters = core.log.slots[number].prepared_by(digest) - {core.primary}
             found.update(sorted(voters)[: core.quorums.faults])
     return sorted(found)
+
+
+def note_fetch(core: Core, peer: int, digests: tuple[bytes, ...]) -> None:
+    """PP-8: push batches for one timeout to a peer that asks for one which has not prepared here."""
+    reach, slots = core.reach, (core.log.slots.get(number) for number in _in_flight(core, core.last_executed))
+    is_needed = any(slot and slot.digest in digests and slot.phase is Phase.PRE_PREPARED for slot in slots)
+    if is_needed and not core.is_primary:
+        if not reach.push_until:
+            reach.last_pushed = core.log.highest_proposed
+        reach.push_until[peer] = core.now + core.timers.base
+
+
+def take_pushes(core: Core) -> list[tuple[int, tuple[bytes, ...]]]:
+    """PP-8: return the peers to push to, each with the digests of the small batches accepted since the last push."""
+    reach = core.reach
+    if not reach.push_until or core.log.highest_proposed <= reach.last_pushed:
+        return []
+    slots = (core.log.slots.get(number) for number in _in_flight(core, max(reach.last_pushed, core.last_executed)))
+    digests = tuple(slot.digest for slot in slots if slot and slot.digest and core.log.body_bytes(slot) <= BLOCK_BYTES)
+    reach.last_pushed = core.log.highest_proposed
+    reach.push_until = {peer: until for peer, until in reach.push_until.items() if core.now < until}
+    return [(peer, digests) for peer in reach.push_until]
+
+
+def _in_flight(core: Core, after: int) -> range:
+    return range(after + 1, min(core.log.highest_proposed, after + AHEAD_MAX) + 1)
+
+
+def keep_pushed(core: Core, peer: int, batch: OpenBatch) -> None:
+    """PP-8: keep a batch that nobody has asked for in memory. The PREPAREs that vouch for it may follow."""
+    if is_eager(core) and batch.size <= BLOCK_BYTES:
+        core.reach.pushed_here.setdefault(peer, deque(maxlen=AHEAD_MAX)).append(batch)

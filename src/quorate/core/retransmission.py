@@ -63,6 +63,9 @@ ASK_ALL_AFTER: Final = 1
 
 def settle(core: Core) -> None:
     """Send a STATUS if it is due, and ask for batches that are missing."""
+    for peer, digests in missing_proposals.take_pushes(core):
+        if allowance.may_answer(core, peer):
+            send_with_proposals(core, peer, digests)
     is_catching_up = checkpoints.is_catching_up(core)
     if core.missing and (core.network.round_trip or is_catching_up) and core.transfer is None:
         want_ahead(core, FETCH_MAX if is_catching_up else AHEAD_MAX)
@@ -413,11 +416,17 @@ def on_fetch_batches(core: Core, opened: Opened) -> None:
     if reason is not None:
         admission.refuse(core, message, reason)
         return
-    for slot in core.log.slots.values() if core.certifies_proposals and core.mode is Mode.NORMAL else ():
-        if slot.frame and slot.digest in message.digests and core.primary != message.replica:
-            repeat_proposal(core, message.replica, slot)  # PP-7
-    send_batches(core, message.replica, message.digests)
+    send_with_proposals(core, message.replica, message.digests)
     large_requests.note_fetched(core, message.digests)
+    missing_proposals.note_fetch(core, message.replica, message.digests)
+
+
+def send_with_proposals(core: Core, receiver: int, digests: tuple[bytes, ...]) -> None:
+    """Send batches, behind their signed PRE-PREPAREs if a vote for them needs those (PP-7)."""
+    for slot in core.log.slots.values() if core.certifies_proposals and core.mode is Mode.NORMAL else ():
+        if slot.frame and slot.digest in digests and core.primary != receiver:
+            repeat_proposal(core, receiver, slot)
+    send_batches(core, receiver, digests)
 
 
 def send_batches(core: Core, receiver: int, digests: tuple[bytes, ...]) -> None:
@@ -460,7 +469,10 @@ def on_batches(core: Core, opened: Opened) -> None:
         except MalformedMessage:
             admission.refuse(core, message, "a batch is malformed")
             return
-        if batch.digest not in core.missing or large_requests.take_body(core, batch):
+        if batch.digest not in core.missing:
+            missing_proposals.keep_pushed(core, message.replica, batch)
+            continue
+        if large_requests.take_body(core, batch):
             continue
         del core.missing[batch.digest]
         wanted += batch.size

@@ -346,19 +346,27 @@ class Vouched(NamedTuple):
 
 
 class Reach:
-    """What the PREPAREs of other backups show of the primary's proposals (PP-7, TIMER-6)."""
+    """What the PREPAREs of other backups show of the primary's proposals (PP-7, PP-8, TIMER-6)."""
 
     def __init__(self) -> None:
         self.vouched: dict[int, Vouched] = {}
         """Proposals that f + 1 others have accepted and this backup has not, by sequence number."""
         self.eager_until = 0
         """Until when a missing proposal is not waited for."""
+        self.pushed_here: dict[int, deque[OpenBatch]] = {}
+        """The latest batches that each peer has sent unasked (PP-8)."""
+        self.push_until: dict[int, int] = {}
+        """Until when each peer is sent the batches that this backup accepts (PP-8)."""
+        self.last_pushed = 0
+        """The highest sequence number that was considered for that."""
         self.is_two_faced = False
         """Whether the primary has equivocated."""
 
     def begin(self) -> None:
         """Reset the per-view evidence."""
         self.vouched.clear()
+        self.pushed_here.clear()
+        self.push_until.clear()
         self.eager_until = 0
         self.is_two_faced = False
 
