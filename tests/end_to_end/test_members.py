@@ -443,7 +443,7 @@ def test_a_command_whose_proposal_was_carried_out_proposes_anew(start_cluster, t
 
 
 @pytest.mark.long
-def test_a_proposal_from_before_a_restore_is_listed_as_overtaken(start_cluster, tmp_path):
+def test_a_proposal_from_before_a_restore_cannot_be_approved(start_cluster, tmp_path):
     cluster = start_cluster(with_redis=False).wait_until_up()
     directory = cluster.directory
     done("client", "add", directory, "second", "--out", tmp_path / "second", "--admin")
@@ -453,8 +453,8 @@ def test_a_proposal_from_before_a_restore_is_listed_as_overtaken(start_cluster, 
     cluster.end()
     done("restore", tmp_path / "backup", directory, "--replace")
     start_cluster(directory=directory).wait_until_up()
-    assert "overtaken" in done("proposal", "list", directory)
-    assert "propose it again" in done("proposal", "approve", directory, 1, code=1)
+    assert "open proposals: 0" in done("proposal", "list", directory)
+    done("proposal", "approve", directory, 1, code=2)
 
 
 def test_no_change_shuts_out_a_client_of_an_earlier_version(start_cluster, tmp_path, monkeypatch):

@@ -81,9 +81,7 @@ class _Describer:
                 membership = decode_members(encoded, Membership)
                 if membership.previous != self._configuration.identity():
                     chain = _memberships_of(self._configuration).values()
-                    return [
-                        f"overtaken by another change or a restore: {_summary(self._configuration, membership, chain)}"
-                    ]
+                    return [f"overtaken by another change: {_summary(self._configuration, membership, chain)}"]
                 lines = describe(self._configuration, self._settings, membership) or ["a change of nothing"]
                 newcomers = set(membership.public_keys()) - self._configuration.member_keys()
                 return lines + describe_conflicts(self._rows, newcomers)
