@@ -11,12 +11,12 @@ from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.explore import Campaign
 from quorate.lab.sim.plan import Plan
 from quorate.lab.sim.world import EVENTS_MAX, Outcome
-from specification import agreement, replay_agreement
+from specification import agreement, reads, replay_agreement, replay_reads, replay_stuck_calls, stuck_calls
 from specification.recording import Recording
 from specification.run import Refused
 
-SPECIFICATIONS = (agreement.spec,)
-REPLAYS = (replay_agreement.replay,)
+SPECIFICATIONS = (agreement.spec, reads.spec, stuck_calls.spec)
+REPLAYS = (replay_agreement.replay, replay_reads.replay, replay_stuck_calls.replay)
 STEPS = [step.name for spec in SPECIFICATIONS for step in spec.steps]
 
 

@@ -21,10 +21,13 @@ class Sort(Enum):
     REPLICA = ("i", "j")
     VIEW = ("u", "v", "w")
     DIGEST = ("d", "e")
+    NUMBER = ("m", "n", "since", "until")
+    READ = ("r",)
+    ROUND = ("k", "earlier", "later")
 
 
-REPLICA, VIEW, DIGEST = Sort
-ORDERED = (VIEW,)
+REPLICA, VIEW, DIGEST, NUMBER, READ, ROUND = Sort
+ORDERED = (VIEW, NUMBER, ROUND)
 """These sorts have a total order `<`, and a first value."""
 
 

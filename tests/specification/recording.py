@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Any, NamedTuple
 
+from quorate.core.context import Core
 from quorate.core.effects import Trace
 from quorate.errors import MalformedMessage
+from quorate.lab.sim.checkers import Attempt
+from quorate.lab.sim.nodes import ReplicaNode
 from quorate.lab.sim.plan import Plan
+from quorate.lab.sim.stuck_calls import MemoryAttempts
 from quorate.lab.sim.world import EVENTS_MAX, World
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import Message
+from quorate.messages.reads import Read
 from quorate.messages.records import Record
+from quorate.messages.skips import Skip, StuckRecord
 
 
 class Started(NamedTuple):
@@ -46,7 +53,39 @@ class Traced(NamedTuple):
     details: Mapping[str, Any]
 
 
-Event = Started | Sent | Received | Stored | Traced
+class Kept(NamedTuple):
+    """A replica has written a new or changed record of a stuck operation."""
+
+    replica: int
+    record: StuckRecord
+
+
+class Ran(NamedTuple):
+    """A replica has run a batch, without the operations in `skip`."""
+
+    replica: int
+    sequence_number: int
+    digest: bytes
+    skip: Skip
+    until: int | None
+    """The position at which it got stuck, or None if it came to the end."""
+
+
+class Asked(NamedTuple):
+    """A correct client has sent a READ."""
+
+    client: str
+    read: Read
+
+
+class Completed(NamedTuple):
+    """A correct client has accepted results."""
+
+    attempt: Attempt
+    results: tuple[bytes | None, ...]
+
+
+Event = Started | Sent | Received | Stored | Traced | Kept | Ran | Asked | Completed
 
 
 @lru_cache(maxsize=1024)
@@ -70,6 +109,12 @@ class Recording:
         listen(judge, "see_start", self._see_start)
         listen(judge, "see_sent", self._see_sent)
         listen(judge, "see_persisted", lambda replica, record: self.events.append(Stored(replica, record)))
+        listen(judge, "see_completed", lambda attempt, results, now: self.events.append(Completed(attempt, results)))
+        listen(self.world._stuck_calls, "attach", self._watch_attempts)
+        self._watched: set[MemoryAttempts] = set()
+        self.world.when_sent = self._see_transmitted
+        for node in self.world.replicas:  # some lies do not come by the network
+            listen(node, "arrive", lambda frame, link, receiver=node.address: self._see_arrival(receiver, frame))
 
     @property
     def liars(self) -> set[int]:
@@ -80,14 +125,18 @@ class Recording:
         }
 
     def deliver(self, time: int, sender: int, receiver: int, frame: bytes) -> None:
-        if (message := message_in(frame)) is not None:
-            self.events.append(Received(receiver, message))
+        if receiver >= self.plan.replicas:
+            self._see_arrival(receiver, frame)
 
     def trace(self, time: int, node: int, effect: Trace) -> None:
         self.events.append(Traced(node, effect.event, effect.details))
 
     def note(self, time: int, node: int | None, text: str, kind: object = None) -> None:
         """Notes are for people."""
+
+    def _see_arrival(self, receiver: int, frame: bytes) -> None:
+        if (message := message_in(frame)) is not None:
+            self.events.append(Received(receiver, message))
 
     def _see_start(self, replica: int) -> None:
         self.events.append(Started(replica))
@@ -99,13 +148,39 @@ class Recording:
         if getattr(message, "replica", None) == replica:
             self.events.append(Sent(replica, message))
 
+    def _see_transmitted(self, sender: int, receiver: int, frame: bytes, arrivals: list[int]) -> None:
+        if sender >= self.plan.replicas:
+            client = self.world.clients[sender - self.plan.replicas]
+            if client.is_correct and isinstance(message := message_in(frame), Read):
+                self.events.append(Asked(client.name, message))
+
+    def _watch_attempts(self, node: ReplicaNode, core: Core) -> None:
+        """The records of stuck operations are written at once, and are not among the effects of a turn."""
+        attempts = core.guard.attempts
+        if not isinstance(attempts, MemoryAttempts) or attempts in self._watched:
+            return
+        self._watched.add(attempts)
+
+        def see_ran(number: int, digest: bytes, until: int | None) -> None:
+            self.events.append(Ran(node.address, number, digest, attempts.is_skipped(number, digest), until))
+
+        def see_kept(records: tuple[StuckRecord, ...]) -> None:
+            see_ran(*records[-1].operation)
+            self.events.append(Kept(node.address, records[-1]))
+
+        batches: deque[tuple[int, bytes]] = deque(maxlen=1)
+        listen(attempts, "begin", lambda number, digest: batches.append((number, digest)))
+        listen(attempts, "end", lambda is_executed: see_ran(*batches[0], None) if is_executed else None)
+        listen(attempts, "keep_stuck", see_kept)
+
 
 def listen(owner: object, method: str, listener: Callable[..., None]) -> None:
-    """Call *listener* before each call of a method of *owner*, with the same arguments."""
+    """Call *listener* after each call of a method of *owner*, with the same arguments."""
     original = getattr(owner, method)
 
     def call_both(*arguments: Any, **options: Any) -> Any:
+        result = original(*arguments, **options)
         listener(*arguments, **options)
-        return original(*arguments, **options)
+        return result
 
     setattr(owner, method, call_both)

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from functools import cache
-from itertools import product
+from typing import Any
 
 from specification import logic
-from specification.logic import REPLICA, Fact, Formula, Sort, Step, Variable
-
-Values = dict[Variable, Hashable]
+from specification.logic import REPLICA, Effect, Fact, Formula, Sort, Step, Variable
 
 
 class Refused(Exception):
@@ -56,70 +54,86 @@ class Run:
     def holds(self, formula: Formula) -> bool:
         """Evaluate a formula that has no free variables."""
         self.among = range(self.replicas)
-        return evaluator(formula)(self, {})
-
-    def assignments(self, variables: Sequence[Variable], values: Values) -> Iterator[Values]:
-        """Give *variables* each combination of values in turn."""
-        for combination in product(*(self.domains[variable.sort] for variable in variables)):
-            values.update(zip(variables, combination, strict=True))
-            yield values
+        return Translation(()).condition(formula)(self)
 
     def _attempt(self, step: Step, arguments: Sequence[Hashable], among: Collection[int] | None) -> str | None:
         """Take the step and return None, or return the name of a condition that does not hold."""
-        values = dict(zip(step.parameters, arguments, strict=True))
-        for parameter, value in values.items():
+        for parameter, value in zip(step.parameters, arguments, strict=True):
             if value not in self.domains[parameter.sort]:  # quantifiers would overlook it
                 raise ValueError(f"{step.name}: {parameter.name}={value!r} is outside the run's domain")
         self.among = range(self.replicas) if among is None else {j for j in among if j < self.replicas}
-        for name, condition in step.conditions.items():
-            if not evaluator(condition)(self, values):
+        conditions, effects = _compiled(step)
+        for name, holds in conditions.items():
+            if not holds(self, *arguments):
                 return name
-        added = [
-            (atom.fact, tuple(values[argument] for argument in atom.arguments))
-            for variables, condition, atom in step.effects
-            for _ in self.assignments(variables, values)
-            if condition is None or evaluator(condition)(self, values)
-        ]
-        if not all(row in self.facts[fact] for fact, row in added):
+        added = [(self.facts[fact], rows_of(self, *arguments)) for fact, rows_of in effects]
+        if not all(rows <= known for known, rows in added):
             self.taken[step.name] += 1
-        for fact, row in added:
-            self.facts[fact].add(row)
+        for known, rows in added:
+            known |= rows
         return None
 
 
+class Translation:
+    """Turns formulas into Python functions of a run and of *parameters*. An interpreter is several times slower."""
+
+    def __init__(self, parameters: Sequence[Variable]) -> None:
+        self._parameters = parameters
+        self._names: dict[object, str] = {}
+
+    def condition(self, formula: Formula) -> Callable[..., bool]:
+        return self._function(self._text(formula))
+
+    def rows(self, effect: Effect) -> Callable[..., set[tuple]]:
+        condition = "True" if effect.condition is None else self._text(effect.condition)
+        return self._function(f"{{{self._row(effect.atom)} {self._loops(effect.variables)} if {condition}}}")
+
+    def _function(self, expression: str) -> Callable[..., Any]:
+        source = f"lambda run, {', '.join(map(self._name, self._parameters))}: {expression}"
+        constants = {name: thing for thing, name in self._names.items() if not isinstance(thing, Variable)}
+        return eval(source, constants)  # noqa: S307 - it is our own source
+
+    def _name(self, thing: object) -> str:
+        return self._names.setdefault(thing, f"x{len(self._names)}")
+
+    def _row(self, atom: logic.Atom) -> str:
+        return f"({', '.join(map(self._name, atom.arguments))},)"
+
+    def _loops(self, variables: Sequence[Variable]) -> str:
+        loops = [f"for {self._name(one)} in run.domains[{self._name(one.sort)}]" for one in variables]
+        return " ".join(loops) or "for _ in [None]"
+
+    def _text(self, formula: Formula) -> str:
+        name, text = self._name, self._text
+        match formula:
+            case logic.Atom(fact):
+                return f"({self._row(formula)} in run.facts[{name(fact)}])"
+            case logic.Equal(left, right):
+                return f"({name(left)} == {name(right)})"
+            case logic.Less(left, right):
+                return f"({name(left)} < {name(right)})"
+            case logic.IsFirst(value):
+                return f"({name(value)} == 0)"
+            case logic.Not(operand):
+                return f"(not {text(operand)})"
+            case logic.And(left, right):
+                return f"({text(left)} and {text(right)})"
+            case logic.Or(left, right):
+                return f"({text(left)} or {text(right)})"
+            case logic.Implies(premise, conclusion):
+                return f"(not {text(premise)} or {text(conclusion)})"
+            case logic.ForAll(variables, body):
+                return f"(not any(True {self._loops(variables)} if not {text(body)}))"
+            case logic.Enough(is_enough, j, body):
+                return f"{name(is_enough)}(sum({text(body)} for {name(j)} in run.among), run.replicas, run.faults)"
+        raise TypeError(f"{formula!r} is no formula")
+
+
 @cache
-def evaluator(formula: Formula) -> Callable[[Run, Values], bool]:
-    """Turn a formula into a function of a run and of the values of its free variables."""
-    match formula:
-        case logic.Atom(fact, arguments):
-            return lambda run, values: tuple([values[one] for one in arguments]) in run.facts[fact]
-        case logic.Equal(left, right):
-            return lambda run, values: values[left] == values[right]
-        case logic.Less(left, right):
-            return lambda run, values: values[left] < values[right]
-        case logic.IsFirst(value):
-            return lambda run, values: values[value] == 0
-        case logic.Not(operand):
-            holds = evaluator(operand)
-            return lambda run, values: not holds(run, values)
-        case logic.And(left, right):
-            first, second = evaluator(left), evaluator(right)
-            return lambda run, values: first(run, values) and second(run, values)
-        case logic.Or(left, right):
-            first, second = evaluator(left), evaluator(right)
-            return lambda run, values: first(run, values) or second(run, values)
-        case logic.Implies(premise, conclusion):
-            first, second = evaluator(premise), evaluator(conclusion)
-            return lambda run, values: not first(run, values) or second(run, values)
-        case logic.ForAll(variables, body):
-            holds = evaluator(body)
-            return lambda run, values: all(holds(run, each) for each in run.assignments(variables, values))
-        case logic.Enough(is_enough, replica, body):
-            says = evaluator(body)
-            return lambda run, values: is_enough(
-                sum(says(run, {**values, replica: j}) for j in run.among), run.replicas, run.faults
-            )
-    raise TypeError(f"{formula!r} is no formula")
+def _compiled(step: Step) -> tuple[dict[str, Callable[..., bool]], list[tuple[Fact, Callable[..., set[tuple]]]]]:
+    translation = Translation(step.parameters)
+    conditions = {name: translation.condition(formula) for name, formula in step.conditions.items()}
+    return conditions, [(effect.atom.fact, translation.rows(effect)) for effect in step.effects]
 
 
 def _short(value: Hashable) -> str:

@@ -10,7 +10,7 @@ from mutants.mutation import mutated
 from quorate.lab.sim.plan import TraitorPlan
 from quorate.lab.sim.profiles import draw_plan
 from quorate.lab.sim.world import World
-from specification import seeds
+from specification import kills, seeds
 from specification.conformance import Verdict, check
 
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}
@@ -45,6 +45,25 @@ def test_the_command_fails_with_a_weakened_rule_that_has_done_no_harm_yet(capsys
 def test_the_command_fails_if_it_could_check_nothing(capsys: pytest.CaptureFixture[str]) -> None:
     assert seeds.main([*CALM, "--profiles", "members"]) == 1
     assert "not checked: members or settings change" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("mutant", "step"),
+    [
+        ("what is only pre-prepared is executed tentatively", "execute_tentatively"),
+        ("an answer says that nothing ever changed", "answer_read"),
+        ("f + 1 votes end the vote", "a quorum of"),
+    ],
+)
+def test_each_specification_refuses_a_weakened_core(mutant: str, step: str) -> None:
+    assert step in (kills.first_kill(BY_NAME[mutant], seeds=10) or "")
+
+
+def test_the_hunt_counts_what_it_kills(capsys: pytest.CaptureFixture[str]) -> None:
+    kills.main(["--seeds", "4", "RO-3"])
+    assert "kills 1 of 1 mutants within 4 seeds" in capsys.readouterr().out
+    with pytest.raises(SystemExit, match="2"):
+        kills.main(["RO-33"])
 
 
 @pytest.mark.parametrize(

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from specification import agreement as a
+from specification import reads, stuck_calls
 from specification.conformance import SPECIFICATIONS
-from specification.logic import DIGEST, VIEW, Claim, ForAll, Specification, Step, f_replicas
+from specification.logic import DIGEST, NUMBER, READ, ROUND, VIEW, Claim, ForAll, Specification, Step, f_replicas
 from specification.run import Refused, Run
 
 LIAR = 3
@@ -42,7 +43,42 @@ def a_view_change() -> Run:
     return run
 
 
-EXAMPLES = {"agreement": a_view_change}
+def a_read_after_a_write() -> Run:
+    """Replica 1 answers the write tentatively, and may answer the READ only once that has committed."""
+    run = Run(4, [LIAR], {NUMBER: range(3), READ: ["r"]})
+    run.take(reads.order_write, 1)
+    run.take(reads.execute_for_good, 0, 2)
+    run.take(reads.execute_for_good, 1, 0)
+    run.take(reads.promise, 1, 1)
+    run.hear(reads.promised, LIAR, 1)
+    run.take(reads.accept_reply, 1)
+    run.take(reads.begin_read, "r")
+    assert not run.take_if_allowed(reads.answer_read, 1, "r", 0, 0)
+    run.take(reads.execute_for_good, 1, 1)
+    run.take(reads.answer_read, 0, "r", 1, 2)
+    run.take(reads.answer_read, 1, "r", 1, 1)
+    run.hear(reads.vouches, LIAR, "r", 1)
+    run.take(reads.accept_read, "r", 1)
+    return run
+
+
+def a_drop_in_the_second_round() -> Run:
+    run = Run(4, [LIAR], {ROUND: range(2)})
+    run.hear(stuck_calls.voted_run, LIAR, 0)
+    run.hear(stuck_calls.stuck, LIAR, 1)
+    for step, k in (stuck_calls.get_stuck, 0), (stuck_calls.vote_run, 0), (stuck_calls.resume, 0):
+        for i in 0, 1:
+            run.take(step, i, k)
+    for i in 0, 1:
+        run.take(stuck_calls.get_stuck, i, 1)
+    run.take(stuck_calls.catch_up, 2, 1)
+    for i in 0, 1, 2:
+        run.take(stuck_calls.vote_drop, i, 1)
+    run.take(stuck_calls.drop, 0, 1)
+    return run
+
+
+EXAMPLES = {"agreement": a_view_change, "reads": a_read_after_a_write, "stuck_calls": a_drop_in_the_second_round}
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,10 @@ import pytest
 
 from quorate.core.quorum import quorums_of
 from specification import agreement as a
-from specification import logic, proof
+from specification import logic, proof, reads
+from specification import stuck_calls as s
 from specification.conformance import SPECIFICATIONS
-from specification.logic import Claim, Specification, Step, exists, f_plus_one, f_replicas
+from specification.logic import Claim, Specification, Step, exists, f_plus_one, f_replicas, quorum
 from specification.proof import counting_obligations, obligations, obligations_of_step
 
 pytestmark = pytest.mark.quick
@@ -73,6 +74,64 @@ WEAKENED = {
         a.passed_over_cannot_commit,
     ),
     "NV-8 strikes claims of later views": Weakened(a.refute.without("a later view"), a.passed_over_cannot_commit),
+    "a write is accepted with f + 1 replies": Weakened(
+        reads.accept_reply.replacing("a quorum has promised it", lambda n: f_plus_one(lambda j: reads.promised(j, n))),
+        reads.visible_is_promised_by_a_quorum,
+    ),
+    "a write is accepted with replies for different numbers": Weakened(
+        reads.accept_reply.replacing(
+            "a quorum has promised it",
+            lambda n: (
+                f_plus_one(lambda j: reads.committed(j, n)) & quorum(lambda j: exists(lambda m: reads.promised(j, m)))
+            ),
+        ),
+        reads.visible_is_promised_by_a_quorum,
+    ),
+    "a nonce is used again": Weakened(reads.begin_read.without("a new nonce"), reads.a_quorum_keeps_its_promise),
+    "a read of a tentative state": Weakened(
+        reads.answer_read.replacing("the state is committed", lambda i, r, since, until: reads.promised(i, until)),
+        reads.answers_are_committed,
+    ),
+    "a read steps back": Weakened(reads.answer_read.without("no step back"), reads.a_quorum_keeps_its_promise),
+    "a span across a write": Weakened(reads.answer_read.without("unchanged since"), reads.a_quorum_keeps_its_promise),
+    "a read is accepted with f + 1 answers": Weakened(
+        reads.accept_read.replacing(
+            "a quorum for one number", lambda r, n: f_plus_one(lambda j: reads.vouches(j, r, n))
+        ),
+        reads.accepted_from_a_quorum,
+    ),
+    "a read is accepted without a common number": Weakened(
+        reads.accept_read.replacing(
+            "a quorum for one number",
+            lambda r, n: (
+                f_plus_one(lambda j: reads.vouches(j, r, n))
+                & quorum(lambda j: exists(lambda m: reads.vouches(j, r, m)))
+            ),
+        ),
+        reads.visible_is_promised_by_a_quorum,
+    ),
+    "a stuck replica runs the operation": Weakened(s.finish.without("waits for no vote"), s.finished_was_released),
+    "stuck after it has finished": Weakened(s.get_stuck.without("has never finished it"), s.finished_was_released),
+    "stuck in any round": Weakened(s.get_stuck.without("earlier rounds have ended"), s.earlier_rounds_have_ended),
+    "DROP if a quorum is stuck": Weakened(
+        s.vote_drop.replacing("all are stuck", lambda i, k: quorum(lambda j: s.stuck(j, k))),
+        s.drop_means_that_all_are_stuck,
+    ),
+    "DROP after RUN": Weakened(s.vote_drop.without("no other vote"), s.one_vote_in_a_round),
+    "RUN after DROP": Weakened(s.vote_run.without("no other vote"), s.one_vote_in_a_round),
+    "dropped with f + 1 DROP": Weakened(
+        s.drop.replacing("a quorum of DROP", lambda i, k: f_plus_one(lambda j: s.voted_drop(j, k))),
+        s.dropped_by_a_quorum,
+    ),
+    "resumed with f + 1 RUN": Weakened(
+        s.resume.replacing("a quorum of RUN", lambda i, k: f_plus_one(lambda j: s.voted_run(j, k))),
+        s.an_ended_round_cannot_drop,
+    ),
+    "RUN from a replica that has not finished": Weakened(s.answer_run.without("has finished it"), s.run_has_grounds),
+    "a later round on the word of f": Weakened(
+        s.catch_up.replacing("f + 1 are there", lambda i, k: f_replicas(lambda j: s.has_reached_round(j, k))),
+        s.an_ended_round_cannot_drop,
+    ),
 }
 
 

@@ -1,0 +1,116 @@
+"""Replays a recorded world as a run of `reads`. Whether the results themselves are right is left to the judge."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+
+from quorate.lab.sim.checkers import Attempt
+from quorate.messages.reads import Read, ReadReply
+from quorate.messages.records import CheckpointRecord, DecidedRecord, PreparedRecord
+from specification import reads
+from specification.logic import NUMBER, READ
+from specification.recording import Asked, Completed, Received, Recording, Sent, Stored, Traced
+from specification.run import Refused, Run
+
+
+class Replay:
+    """Takes a replica's steps of execution only when a read or a reply depends on them, as each is costly."""
+
+    def __init__(self, recording: Recording) -> None:
+        self._events, self._judge, liars = recording.events, recording.world.judge, recording.liars
+        traced = [one for one in self._events if isinstance(one, Traced) and one.replica not in liars]
+        executed = {one.details["sequence_number"]: one.details for one in traced if one.event == "executed"}
+        self._agreed = {number: details["digest"] for number, details in executed.items()}
+        asked = {(one.read.client, one.read.nonce) for one in self._events if isinstance(one, Asked)}
+        self.run = Run(recording.plan.replicas, liars, {NUMBER: range(max(executed, default=0) + 1), READ: asked})
+        self._promised, self._committed = Counter[int](), Counter[int]()
+        self._recorded = Counter[int]()
+        """The highest number that each replica has stored as prepared or decided, with any digest."""
+        self._last_read: dict[str, Read] = {}
+        self._answers: defaultdict[tuple[bytes, int], list[ReadReply]] = defaultdict(list)
+        for number, details in executed.items():
+            if details["requests"]:
+                self.run.take(reads.order_write, number)
+
+    def follow(self) -> None:
+        for position, event in enumerate(self._events):
+            match event:
+                case Asked(client, read):
+                    self._last_read[client] = read
+                    self.run.take_if_allowed(reads.begin_read, (read.client, read.nonce))  # not if it is repeated
+                case Received(_, ReadReply() as reply):
+                    self._answers[reply.client, reply.nonce].append(reply)
+                case Completed(attempt, results):
+                    self._complete(attempt, results, position)
+                case Sent(i, ReadReply() as reply) if i not in self.run.liars:
+                    self._answer(i, reply)
+                case Traced(i, "executed", {"sequence_number": n}) | Stored(i, CheckpointRecord(sequence_number=n)):
+                    self._committed[i] = max(n, self._committed[i])
+                case Traced(i, "executed-tentatively", {"sequence_number": n, "digest": d}) if self._agreed.get(n) == d:
+                    self._promised[i] = max(n, self._promised[i])
+                case Stored(i, PreparedRecord(n) | DecidedRecord(n)):
+                    self._recorded[i] = max(n, self._recorded[i])
+
+    def _execute(self, i: int) -> None:
+        if not self.run.has(reads.promised, i, self._promised[i]):
+            self.run.take(reads.promise, i, self._promised[i])
+        if not self.run.has(reads.committed, i, self._committed[i]):
+            self.run.take(reads.execute_for_good, i, self._committed[i])
+
+    def _answer(self, i: int, reply: ReadReply) -> None:
+        r = reply.client, reply.nonce
+        if r in self.run.domains[READ]:  # else a lying client has asked
+            self._execute(i)
+            for since in {answer.since for answer in reply.answers if answer is not None}:
+                if max(since, reply.sequence_number) not in self.run.domains[NUMBER]:
+                    raise Refused(f"replica {i} answers a READ from a state that nobody has committed")
+                self.run.take(reads.answer_read, i, r, since, reply.sequence_number)
+
+    def _complete(self, attempt: Attempt, results: tuple[bytes | None, ...], position: int) -> None:
+        for place, (operation, result) in enumerate(zip(attempt.operations, results, strict=True)):
+            if place not in attempt.ordered:
+                self._accept_read(self._last_read[attempt.client], operation, result)
+        if (n := self._judge.number_of(attempt)) and not self.run.has(reads.visible, n):
+            self._accept_reply(n, position)
+
+    def _accept_reply(self, n: int, position: int) -> None:
+        """A replica that has only prepared n counts too, if it goes on to behave as if it had promised it."""
+        correct = [i for i in range(self.run.replicas) if i not in self.run.liars]
+        for i in correct:
+            self._execute(i)
+        for liar in self.run.liars:
+            self.run.hear(reads.promised, liar, n)
+        if not self.run.take_if_allowed(reads.accept_reply, n):
+            for i in correct:
+                if self._recorded[i] >= n and not self._answers_below(i, n, position):
+                    self.run.take(reads.promise, i, n)
+            self.run.take(reads.accept_reply, n)
+
+    def _answers_below(self, i: int, n: int, position: int) -> bool:
+        sent = (event.message for event in self._events[position:] if isinstance(event, Sent) and event.replica == i)
+        return any(isinstance(one, ReadReply) and one.sequence_number < n and any(one.answers) for one in sent)
+
+    def _accept_read(self, read: Read, operation: bytes, result: bytes | None) -> None:
+        r = read.client, read.nonce
+        spans = [
+            (reply.replica, range(answer.since, reply.sequence_number + 1))
+            for reply in self._answers[r]
+            for asked, answer in zip(read.operations, reply.answers, strict=False)
+            if asked == operation and answer is not None and answer.result == result
+        ]
+        for n in sorted({span.start for _, span in spans if span.start in self.run.domains[NUMBER]}):
+            alike = {j for j, span in spans if n in span}
+            for j in alike:
+                self.run.hear(reads.vouches, j, r, n)
+            if self.run.take_if_allowed(reads.accept_read, r, n, among=alike):
+                return
+        raise Refused(f'accept_read lacks "a quorum for one number": {operation!r} gave {result!r}')
+
+
+def replay(recording: Recording) -> Counter[str]:
+    """Return how often each step was taken. Raises Refused."""
+    if not any(isinstance(event, Asked) for event in recording.events):
+        return Counter()
+    one = Replay(recording)
+    one.follow()
+    return one.run.taken
