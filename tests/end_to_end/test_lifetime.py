@@ -17,10 +17,11 @@ from quorate.local.addresses import LOOPBACK, free_ports
 from support.clusters import create_for_up
 from support.samples import long_except
 
-pytestmark = [pytest.mark.processes, pytest.mark.default_settings, pytest.mark.real_starts]
+pytestmark = [pytest.mark.processes, pytest.mark.default_settings]
 
 
 @pytest.mark.parametrize("number", long_except([signal.SIGINT, signal.SIGTERM], [signal.SIGINT]))
+@pytest.mark.real_starts
 def test_a_signal_stops_everything(start_cluster: Any, helpers: Any, number: int) -> None:
     cluster = start_cluster().wait_until_up()
     pids = cluster.all_pids()
@@ -56,6 +57,7 @@ def answers(client: redis.Redis) -> bool:
         return False
 
 
+@pytest.mark.real_starts
 def test_nothing_outlives_an_up_that_is_killed(start_cluster: Any, helpers: Any) -> None:
     cluster = start_cluster().wait_until_up()
     pids = cluster.all_pids()
@@ -65,6 +67,7 @@ def test_nothing_outlives_an_up_that_is_killed(start_cluster: Any, helpers: Any)
     helpers.eventually(lambda: not any(map(helpers.is_alive, pids)), "the end of all children")
 
 
+@pytest.mark.real_starts
 def test_it_stops_while_it_starts(start_cluster: Any, helpers: Any) -> None:
     cluster = start_cluster()
     cluster.line("^made ")
@@ -153,6 +156,7 @@ def test_a_taken_port_of_a_replica_is_named(start_cluster: Any, helpers: Any, tm
     assert f"replica-2: it cannot listen on 127.0.0.1:{port}: it is taken by another program" in refused.stderr
 
 
+@pytest.mark.real_starts
 def test_when_all_replicas_are_gone_it_ends(start_cluster: Any) -> None:
     cluster = start_cluster(with_redis=False).wait_until_up()
 

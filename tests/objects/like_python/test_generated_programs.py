@@ -17,14 +17,16 @@ from objects.like_python.values import OF_FORMS
 from quorate import SortedMap
 from quorate.objects.containers.base import Container
 from quorate.objects.values import codec, forms
+from support.samples import short_and_long
 
 SEEDS = range(200)
 OF_EVERY_CLASS = {*dir(object), "__class_getitem__"}
 
 
 @pytest.mark.timeout(600)
-def test_programs_do_what_they_do_in_plain_python():
-    counts = sum((judge(seed).counts for seed in SEEDS), Counter())
+@pytest.mark.parametrize("seeds", short_and_long(SEEDS[:100], SEEDS[100:]))
+def test_programs_do_what_they_do_in_plain_python(seeds):
+    counts = sum((judge(seed).counts for seed in seeds), Counter())
     assert not list(complaints_about(counts))
 
 

@@ -93,6 +93,6 @@ def test_redis_benchmark_with_pipelines(gateway: Any) -> None:
 
 
 def test_redis_benchmark_default_tests(gateway: Any) -> None:
-    report = benchmark(gateway.port, "-n", "2000")
+    report = benchmark(gateway.port, "-n", "700")  # LRANGE_600 needs as many pushes
 
     assert len(report) > 18
