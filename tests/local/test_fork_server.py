@@ -10,6 +10,7 @@ import pytest
 
 from support.clusters import RunningCluster, eventually, is_alive, run_quorate
 from support.fork_server import INJECT_CODE, ForkServer
+from support.members import TALLY
 
 pytestmark = [pytest.mark.processes, pytest.mark.real_starts]
 
@@ -54,6 +55,7 @@ def test_output_and_exit_code_equal_those_of_a_real_start(server):
 def test_other_conditions_get_a_real_start():
     assert forks()
     assert not forks(env=os.environ | {"TZ": "Pacific/Chatham"})
+    assert not forks(env=os.environ | {"PYTHONHASHSEED": "1"})
     assert not forks(umask=0o027)
     previous = os.umask(0o037)
     try:
@@ -66,9 +68,10 @@ def test_other_conditions_get_a_real_start():
     assert not forks()
 
 
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-def test_up_forks_its_replicas_and_nothing_outlives_it(tmp_path, number):
-    cluster = RunningCluster(tmp_path / "cluster")
+@pytest.mark.parametrize(("number", "service"), [(signal.SIGTERM, "tally"), (signal.SIGKILL, "redis")])
+def test_up_forks_its_replicas_and_nothing_outlives_it(tmp_path, number, service):
+    Path("tally.py").write_text(TALLY)
+    cluster = RunningCluster(tmp_path / "cluster", "--service", service)
     try:
         up = cluster.wait_until_up().process.pid
         children = set(map(int, Path(f"/proc/{up}/task/{up}/children").read_text().split()))

@@ -43,7 +43,8 @@ READ_AT_RUN_TIME = {
     *("PYTEST_CURRENT_TEST", "QUORATE_DIR", "QUORATE_PARENT", "QUORATE_NATIVE_TOLD"),
     *("QUORATE_PASSPHRASE", "QUORATE_PASSPHRASE_FILE"),
 }
-"""The only variables in which a fork may differ from the server. Any other may affect the interpreter or an import."""
+"""The only variables in which a fork may differ from the server, beside the hash seed that chooses it. Any other may
+affect the interpreter or an import."""
 INJECT_CODE = {"PYTHONPATH", "LD_PRELOAD"}
 INHERITED = ("Umask", "Uid", "Gid", "Groups", "SigBlk", "CapEff", "Cpus_allowed")
 LIBC_SIGNALS = 0b11 << 31
@@ -62,7 +63,7 @@ def start_conditions(environment):
     thread = Path("/proc/thread-self")
     status = dict(line.split(":", 1) for line in (thread / "status").read_text().splitlines())
     return (
-        {name: value for name, value in environment.items() if name not in READ_AT_RUN_TIME},
+        {name: value for name, value in environment.items() if name not in {*READ_AT_RUN_TIME, "PYTHONHASHSEED"}},
         [status[name] for name in INHERITED],
         int(status["SigIgn"], 16) & ~LIBC_SIGNALS,
         (thread / "limits").read_text(),
@@ -123,7 +124,8 @@ class ForkServer:
         files = [own if file == -1 else file for own, file in enumerate(given)]
         if request is None or len(request) > REQUEST_BYTES_MAX or any(map(os.isatty, files)):
             return None
-        seed = "0" if WITH_COMMON_HASH_SEED.intersection(json.loads(request)[0][:1]) else "random"
+        words, _, _, environment, _ = json.loads(request)
+        seed = environment.get("PYTHONHASHSEED", "0" if WITH_COMMON_HASH_SEED.intersection(words[:1]) else "random")
         reply, far = socket.socketpair()
         with self._lock, reply, far, adopting_orphans():
             socket.send_fds(self._channels.get(seed) or self._start(seed), [request], [*files, far.fileno()])
