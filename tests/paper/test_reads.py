@@ -386,11 +386,12 @@ def test_ro_8_what_a_read_has_no_room_for_is_ordered_and_what_follows_not_looked
 
 def written_at_one(group: Group) -> tuple[int, Reply]:
     """Replica 0 alone has committed and executed `add 5`, and replica 3, a liar, says that it has; 1 and 2 are late.
-    Returns the session and what replica 0 said."""
+    They have prepared it, but answer reads as replicas before 0.6 do. Returns the session and what replica 0 said."""
     session = group.open_session()
     group.reaches = lambda sender, receiver, message: not isinstance(message, Commit | Decided) or receiver == 0
     group.submit(group.request((b"add 5",), session, 1), 0)
     assert [group.core(number).last_executed for number in range(3)] == [2, 1, 1]
+    group.core(1).reads.promised = group.core(2).reads.promised = 1
     (said,) = [reply for replica, reply in group.replies if reply.session and replica == 0]
     return session, said
 

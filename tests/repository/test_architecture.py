@@ -236,7 +236,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
         "vouchers",
     },
     "__init__": CORE_PORTS,
-    "lab.adversary": {*CORE_PORTS, "effects", "new_view"},
+    "lab.adversary": {*CORE_PORTS, "effects", "new_view", "replica"},
     "runtime": {
         *CORE_PORTS,
         *("effects", "meter", "replay", "replica", "reserve", "sessions", "tables"),

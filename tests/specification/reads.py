@@ -39,8 +39,8 @@ def order_write(n):
 
 @spec.step
 def promise(i, n):
-    """RO-2: i executes the agreed batches up to n, any number of them tentatively. No rollback or restart takes the
-    promise back. A replica may promise more than it has executed."""
+    """RO-2: i prepares n, or executes the agreed batches up to n, any number of them tentatively. No rollback or
+    restart takes the promise back. A replica may promise more than it has executed."""
     return Rule(when={}, then=[up_to(n, lambda m: promised(i, m))])
 
 
@@ -54,7 +54,8 @@ def execute_for_good(i, n):
 def accept_reply(n):
     """RO-5: a client accepts the result of the ordered request at n.
 
-    A REPLY does not name n, so equal replies do not always meet this condition: see test_known_gaps.py.
+    A REPLY does not name n, and a tentative one may be for another number. But either a quorum has executed n
+    tentatively, or a correct replica has committed it, and then a quorum has prepared it.
     """
     return Rule(when={"a quorum has promised it": quorum(lambda j: promised(j, n))}, then=[up_to(n, visible)])
 

@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 
 from quorate.lab.sim.checkers import Attempt
 from quorate.messages.reads import Read, ReadReply
-from quorate.messages.records import CheckpointRecord, DecidedRecord, PreparedRecord
+from quorate.messages.records import CheckpointRecord, PreparedRecord
 from specification import reads
 from specification.logic import NUMBER, READ
 from specification.recording import Asked, Completed, Received, Recording, Sent, Stored, Traced
@@ -20,12 +20,9 @@ class Replay:
         self._events, self._judge, liars = recording.events, recording.world.judge, recording.liars
         traced = [one for one in self._events if isinstance(one, Traced) and one.replica not in liars]
         executed = {one.details["sequence_number"]: one.details for one in traced if one.event == "executed"}
-        self._agreed = {number: details["digest"] for number, details in executed.items()}
         asked = {(one.read.client, one.read.nonce) for one in self._events if isinstance(one, Asked)}
         self.run = Run(recording.plan.replicas, liars, {NUMBER: range(max(executed, default=0) + 1), READ: asked})
         self._promised, self._committed = Counter[int](), Counter[int]()
-        self._recorded = Counter[int]()
-        """The highest number that each replica has stored as prepared or decided, with any digest."""
         self._last_read: dict[str, Read] = {}
         self._answers: defaultdict[tuple[bytes, int], list[ReadReply]] = defaultdict(list)
         for number, details in executed.items():
@@ -33,7 +30,7 @@ class Replay:
                 self.run.take(reads.order_write, number)
 
     def follow(self) -> None:
-        for position, event in enumerate(self._events):
+        for event in self._events:
             match event:
                 case Asked(client, read):
                     self._last_read[client] = read
@@ -41,15 +38,13 @@ class Replay:
                 case Received(_, ReadReply() as reply):
                     self._answers[reply.client, reply.nonce].append(reply)
                 case Completed(attempt, results):
-                    self._complete(attempt, results, position)
+                    self._complete(attempt, results)
                 case Sent(i, ReadReply() as reply) if i not in self.run.liars:
                     self._answer(i, reply)
                 case Traced(i, "executed", {"sequence_number": n}) | Stored(i, CheckpointRecord(sequence_number=n)):
                     self._committed[i] = max(n, self._committed[i])
-                case Traced(i, "executed-tentatively", {"sequence_number": n, "digest": d}) if self._agreed.get(n) == d:
+                case Stored(i, PreparedRecord(n)) if n in self.run.domains[NUMBER]:
                     self._promised[i] = max(n, self._promised[i])
-                case Stored(i, PreparedRecord(n) | DecidedRecord(n)):
-                    self._recorded[i] = max(n, self._recorded[i])
 
     def _execute(self, i: int) -> None:
         if not self.run.has(reads.promised, i, self._promised[i]):
@@ -66,29 +61,20 @@ class Replay:
                     raise Refused(f"replica {i} answers a READ from a state that nobody has committed")
                 self.run.take(reads.answer_read, i, r, since, reply.sequence_number)
 
-    def _complete(self, attempt: Attempt, results: tuple[bytes | None, ...], position: int) -> None:
+    def _complete(self, attempt: Attempt, results: tuple[bytes | None, ...]) -> None:
         for place, (operation, result) in enumerate(zip(attempt.operations, results, strict=True)):
             if place not in attempt.ordered:
                 self._accept_read(self._last_read[attempt.client], operation, result)
         if (n := self._judge.number_of(attempt)) and not self.run.has(reads.visible, n):
-            self._accept_reply(n, position)
+            self._accept_reply(n)
 
-    def _accept_reply(self, n: int, position: int) -> None:
-        """A replica that has only prepared n counts too, if it goes on to behave as if it had promised it."""
-        correct = [i for i in range(self.run.replicas) if i not in self.run.liars]
-        for i in correct:
-            self._execute(i)
-        for liar in self.run.liars:
-            self.run.hear(reads.promised, liar, n)
-        if not self.run.take_if_allowed(reads.accept_reply, n):
-            for i in correct:
-                if self._recorded[i] >= n and not self._answers_below(i, n, position):
-                    self.run.take(reads.promise, i, n)
-            self.run.take(reads.accept_reply, n)
-
-    def _answers_below(self, i: int, n: int, position: int) -> bool:
-        sent = (event.message for event in self._events[position:] if isinstance(event, Sent) and event.replica == i)
-        return any(isinstance(one, ReadReply) and one.sequence_number < n and any(one.answers) for one in sent)
+    def _accept_reply(self, n: int) -> None:
+        for i in range(self.run.replicas):
+            if i in self.run.liars:
+                self.run.hear(reads.promised, i, n)
+            else:
+                self._execute(i)
+        self.run.take(reads.accept_reply, n)
 
     def _accept_read(self, read: Read, operation: bytes, result: bytes | None) -> None:
         r = read.client, read.nonce

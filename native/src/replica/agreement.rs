@@ -50,6 +50,7 @@ impl Replica {
         slot.commits.push((replica, digest));
         slot.is_changed = true;
         self.state.log.events.push(LogEvent::Prepared(number, digest, view));
+        self.state.promised = self.state.promised.max(number); // RO-2
         self.persist(Record::Prepared { number, digest, view });
         self.trace("prepared", number, digest);
         self.state.held_commits.push((number, digest));

@@ -342,6 +342,7 @@ def become_prepared(core: Core, slot: Slot) -> None:
     claim = PreparedClaim(slot.sequence_number, slot.digest, core.view, prepared_certificate(core, slot))
     slot.phase = Phase.PREPARED
     core.log.prepared_claims[slot.sequence_number] = claim
+    core.reads.promised = max(core.reads.promised, slot.sequence_number)  # RO-2: others may commit it, and reply
     core.persist(PreparedRecord(claim.sequence_number, claim.digest, claim.view, claim.certificate))
     core.trace("prepared", view=core.view, sequence_number=slot.sequence_number, digest=slot.digest)
     core.held_commits.append(Commit(core.view, slot.sequence_number, slot.digest, core.replica_id))

@@ -2,7 +2,7 @@
 
 RO-1  A READ is answered if its operations only read (C6), its client may use the cluster, and the read-only path is
       on.
-RO-2  It is answered from a committed state that contains everything that was ever executed here, tentatively too.
+RO-2  It is answered from a committed state that reaches every number that was ever prepared or executed here.
       Until there is one the READ waits, in a bounded queue. If that would take long, it is declined at once, and the
       client has it ordered.
 RO-3  An answer names two sequence numbers: the one since which the result has been unchanged here, and the one at which

@@ -122,6 +122,8 @@ def answer(core: Core, peer: int, sequence_number: int, digest: bytes, position:
             vote = decode(decode_envelope(frame).payload)
             if isinstance(vote, Stuck) and vote.replica != peer:
                 core.forward(peer, vote, frame)
+    elif record is not None and not record.is_final:
+        return  # it has fetched a later state, and never learnt whether the operation was dropped
     elif has_passed and not covers(core.guard.attempts.is_skipped(sequence_number, digest), position):
         core.send(peer, Stuck(sequence_number, digest, position, Stance.RUN, core.replica_id, asked_round))
 

@@ -1,9 +1,8 @@
-"""Runs in which the real code takes a step that the specification does not allow, and breaks a theorem. One replica
+"""Runs that the proof pointed to: the code once took a step in them that the specification does not allow. One replica
 lies, and no seed has found them."""
 
 from __future__ import annotations
 
-import pytest
 from msgspec.structs import replace
 
 from quorate.client.reads import Certificates
@@ -27,11 +26,10 @@ def time_out(group: Group, view: int, *replicas: int) -> None:
     group.run()
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a tentative reply of another number counts for the quorum")
 @BOTH_RULES
 def test_ro_5_a_reply_that_was_undone_does_not_complete_a_write(rules) -> None:
     """Replica 2 answers a write tentatively as number 3, in view 0. In view 1 it becomes number 4, which only replica 1
-    and the liar execute. The three replies are equal, but replicas 0 and 2 still answer reads from number 3."""
+    and the liar execute. The three replies are equal. Replica 0 has prepared number 4, and must not answer reads."""
     group = Group(4, Settings(checkpoint_interval=4), rules=rules)
     session, other = group.open_session(), group.open_session(client=1, timestamp=2)
     write = group.request((b"add 5",), session, 1)
@@ -56,7 +54,6 @@ def test_ro_5_a_reply_that_was_undone_does_not_complete_a_write(rules) -> None:
     assert votes.certified() is None or answers.certified(0) != b"0", "5 was accepted before this read began"
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a replica answers RUN although its own vote is still open")
 @BOTH_RULES
 def test_stuck_5_a_replica_that_fetched_the_state_after_a_drop_does_not_say_run(rules) -> None:
     """Replica 0 drops an operation. Replica 1 misses that, and fetches a checkpoint that only a NEW-VIEW proves. The
