@@ -20,10 +20,10 @@ def fetches(group):
 @pytest.mark.parametrize("is_early", [False, True])
 @pytest.mark.parametrize("replicas", [4, 7])
 def test_pp_7_omitted_backups_keep_up_and_vote(rules, is_early, replicas):
-    omitting = Omitting(replicas, replace(SETTINGS, early_proposals=is_early), rules=rules)
+    omitting = Omitting(replicas, replace(SETTINGS, early_proposals=is_early, checkpoint_interval=8), rules=rules)
     group, omitted = omitting.group, range(replicas - (replicas - 1) // 3, replicas)
     assert omitting.lag_after_waiting(*omitted) == 0
-    for _ in range(2 * SETTINGS.checkpoint_interval):
+    for _ in range(20):
         omitting.ask(*omitted)
         assert max(map(omitting.lag, omitted)) == 0, "no time passes"
     assert group.core(replicas - 1).log.prepared_claims[1 + omitting.timestamp].view == 0
