@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.client.pacing import EAGER_SAMPLES, ONE_IN, FixedPacing, Pacing
+from quorate.client.pacing import BURST, BURSTS_MAX, EAGER_SAMPLES, ONE_IN, USUAL_LASTS, FixedPacing, Pacing
 from support.core.group import configuration_of
 
 CONFIGURATION = configuration_of(4)
@@ -70,4 +70,12 @@ def test_a_quick_client_sends_ten_samples_a_second() -> None:
 def test_answers_that_are_slow_and_quick_in_turn_do_not_keep_samples_frequent() -> None:
     caller = Caller(Pacing(CONFIGURATION))
     samples = sum(caller.samples(20, milliseconds) for milliseconds in (40, 200) * 100)
-    assert samples < 4000 // 7
+    assert samples < 4000 // 6
+
+
+def test_the_first_stalls_are_followed_by_bursts_of_samples() -> None:
+    caller = Caller(Pacing(CONFIGURATION))
+    caller.samples(USUAL_LASTS, 1)
+    for least in (*[BURST] * BURSTS_MAX, 0):
+        caller.samples(1, 100)
+        assert least <= caller.samples(2 * BURST, 1) <= least + 2

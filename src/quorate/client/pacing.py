@@ -9,7 +9,7 @@ LINK-8  While a link is carrying a large frame, that may be the request or its r
 
 A *sample* is a request that goes to all replicas at once. By these the backups see how fast the primary proposes
 (TIMER-5). A sample costs more than another request. If there were one in each 100 ms, then clients that wait longer
-would send a larger share of samples, and wait longer still. So samples are frequent only just after a change.
+would send a larger share of samples, and wait longer still. So samples are frequent only after a change or a stall.
 """
 
 from __future__ import annotations
@@ -28,6 +28,13 @@ such samples to assess the primary's speed, and some more to agree on it.
 """
 ONE_IN: Final = 16
 """In steady state, one request in this many is multicast so that backups can time the primary."""
+STALL: Final = 30_000
+"""An answer has stalled if it takes this many microseconds more than four times the shortest of the last ones."""
+BURST: Final = 16
+"""Number of requests in a row that are multicast after a stall. Other samples are spaced in time, so they tend to be
+the first request after a stall, and would miss a primary that serves a few requests at once and then pauses."""
+BURSTS_MAX: Final = 4
+"""Number of bursts that a client has in a new view. It earns one back in `USUAL_LASTS` requests."""
 USUAL_LASTS: Final = 512
 """Number of requests after which the baseline latency may be lowered. Lowering it at once would let the latency
 fluctuations of a busy machine trigger bursts of multicast requests all the time.
@@ -107,6 +114,7 @@ class Pacing(FixedPacing):
         self._eager = EAGER_SAMPLES
         self._unsampled = 0
         """Number of requests since the last one that was multicast to time the primary."""
+        self._burst_left, self._bursts = 0, BURSTS_MAX
         self._largest = self._largest_until = 0
         """Size of the largest recent results, and when that record expires."""
 
@@ -117,6 +125,8 @@ class Pacing(FixedPacing):
 
     def answered(self, began: int, size: int, now: int, results: int = 0) -> None:
         """Record a request's latency, including retransmissions: the caller waited that long."""
+        if 0 < 4 * self._estimator.shortest < now - began - STALL and self._bursts and not self._burst_left:
+            self._burst_left, self._bursts = BURST, self._bursts - 1
         self._estimator.note(now - began, size + results, now)
         if results >= SAMPLE_BYTES:
             self._largest = max(results, self._largest if now <= self._largest_until else 0)
@@ -138,12 +148,17 @@ class Pacing(FixedPacing):
 
     def samples(self, view: int, now: int) -> bool:
         """Decide whether to multicast the next request, so that backups can time the primary."""
+        if self._burst_left and self._has_samples:
+            self._burst_left -= 1
+            return True
         round_trip = self._estimator.shortest
+        if view != self._view:
+            self._bursts = BURSTS_MAX
         if view != self._view or round_trip > 2 * self._usual + NEAR:
             self._view, self._usual, self._eager = view, round_trip, EAGER_SAMPLES
         self._requests += 1
         if self._requests % USUAL_LASTS == 0:
-            self._usual = min(self._usual, round_trip)
+            self._usual, self._bursts = min(self._usual, round_trip), min(self._bursts + 1, BURSTS_MAX)
         self._unsampled += 1
         is_due = self._unsampled >= ONE_IN
         if not (is_due or self._eager) or not super().samples(view, now):
