@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from quorate.config import Settings
 from quorate.core.new_view import Choice, compute_new_view
 from quorate.messages.protocol import (
+    Batches,
     Checkpoint,
     CheckpointClaim,
     Commit,
@@ -85,7 +86,7 @@ def test_two_liars_of_seven_who_fall_silent_do_not_end_all_views() -> None:
 
 
 @pytest.mark.parametrize("is_said", [False, True], ids=["control", "with the NEW-VIEW"])
-def test_nor_do_they_where_every_message_of_a_correct_replica_arrives_at_once(is_said: bool) -> None:
+def test_nor_do_they_where_every_vote_of_a_correct_replica_arrives_at_once(is_said: bool) -> None:
     """The liars lead the views 0 and 1. 2 gets no proposal, 6 alone gets their COMMITs, 5 alone the NEW-VIEW."""
     liars, correct = (0, 1), (2, 3, 4, 5, 6)
     group = Group(7, EVERY_SECOND)
@@ -94,6 +95,8 @@ def test_nor_do_they_where_every_message_of_a_correct_replica_arrives_at_once(is
     def lies(sender: int, receiver: int, message: Message) -> bool:
         if isinstance(message, PrePrepare) and message.sequence_number == 2:
             return receiver != 2  # its MAC in the vector is spoilt, so nobody can pass the proposal on either
+        if isinstance(message, Batches) and receiver == 2 and group.core(2).view == 0:
+            return False  # or it would vote after all (PP-7)
         if sender not in liars or receiver in liars:
             return True
         if isinstance(message, Commit) and message.sequence_number == 2:

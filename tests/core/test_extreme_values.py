@@ -216,7 +216,7 @@ def test_a_state_with_an_integer_beyond_64_bits_stays_with_python():
             continue
         for value in (1 << 64, -(1 << 64)):
             group.now += 10_000  # for the allowance
-            core.reach.push_until = {2: 0}  # or `last_pushed` is not needed
+            core.reach.push_until = {2: 0}  # or `last_pushed` is not read
             setattr(part, name, value)
             assert replica.rules.settle(group.now, group.wall) is None, name
         setattr(part, name, before)

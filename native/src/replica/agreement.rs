@@ -174,7 +174,7 @@ impl Replica {
     fn can_wait(&mut self, py: Python<'_>, number: u64, digest: &Digest) -> Turn<bool> {
         let state = &self.state;
         let Some(tentative) = &state.tentative else { return Ok(false) };
-        if self.is_read() || number != state.log.highest_proposed {
+        if self.is_read() || state.last_announced.is_some() || number != state.log.highest_proposed {
             return Ok(false);
         }
         if tentative.number == number {

@@ -186,6 +186,9 @@ impl Replica {
         if self.state.reach.last_pushed.is_some_and(|number| self.state.log.highest_proposed > number) {
             return false; // PP-8
         }
+        if self.state.last_announced.is_some_and(|number| self.state.last_executed > number) {
+            return false; // DEC-3
+        }
         if now >= self.state.timers.status_due {
             return self.passes_round_in_silence();
         }

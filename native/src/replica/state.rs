@@ -249,6 +249,8 @@ pub struct State {
     pub checkpoint_bytes: u64,
     /// `HandOvers.proposing`.
     pub proposing: Option<u64>,
+    /// `HandOvers.last_announced`, if `informed_until` has a peer. Only Python changes them.
+    pub last_announced: Option<u64>,
     pub interval: Interval,
     pub answered: Ordered<Session, Answered>,
     /// By session its last large results, with their digest.

@@ -99,7 +99,7 @@ impl Replica {
     fn read_state(&mut self, py: Python<'_>) -> PyResult<Option<State>> {
         let core = self.python.objects.core.bind(py).clone();
         let (tables, reads) = (self.python.objects.tables.bind(py), self.python.objects.reads.bind(py));
-        let time = get!(tables, agreed_time);
+        let (time, hand_overs) = (get!(tables, agreed_time), get!(core, hand_overs));
         let (start, size, filled_after, filled_until) = read!(core, interval);
         let (round_trip, block_time, carrying_max) = read!(core, network);
         let mut state = State {
@@ -118,7 +118,12 @@ impl Replica {
             takes_digests: read!(core, takes_digests),
             disk_alarm: read!(get!(tables, disks), alarm),
             checkpoint_bytes: read!(core, checkpoint_bytes),
-            proposing: read!(get!(core, hand_overs), proposing),
+            proposing: read!(hand_overs, proposing),
+            last_announced: if dict!(hand_overs, informed_until).is_empty() {
+                None
+            } else {
+                read!(hand_overs, last_announced)
+            },
             promised: read!(reads, promised),
             attempts: Attempts::read(&self.python, py)?,
             position: Position::read(&self.python, py)?,

@@ -387,8 +387,8 @@ def accept_fetch(core: Core, message: FetchBatches) -> Reason:
 
 
 def accept_batches(core: Core, message: Batches, envelope: Envelope) -> Reason:
-    """FETCH-2: accept fetched batches only while some are missing, or may be pushed (PP-8)."""
-    return None if core.missing or missing_proposals.is_eager(core) else UNWANTED
+    """FETCH-2: accept fetched batches only while some are missing, or may be pushed."""
+    return None if core.missing or missing_proposals.expects_pushes(core) else UNWANTED
 
 
 def _not_in_view(core: Core, view: int) -> str:

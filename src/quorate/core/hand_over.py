@@ -12,6 +12,7 @@ from typing import Final
 from quorate.core import view_change
 from quorate.core.context import Core
 from quorate.core.effects import Effect, Persist
+from quorate.core.state import Mode
 from quorate.core.suspicion.unequal_primary import leavers
 from quorate.messages.protocol import Status
 from quorate.messages.records import ProposingRecord
@@ -21,16 +22,19 @@ TIMEOUTS: Final = 4
 that replica had reason to leave, the others time out meanwhile."""
 
 
+def waits_alone(core: Core, message: Status) -> bool:
+    """Whether the sender of a STATUS has left the view that this replica is in, and awaits a later one. Without its
+    VIEW-CHANGE it may be recovering."""
+    is_ahead = core.mode is Mode.NORMAL and message.view > core.view and message.is_changing_view
+    return is_ahead and message.replica in leavers(core)
+
+
 def heard_status(core: Core, message: Status) -> None:
     """VC-8: step down as primary if a peer left this view some time ago and still awaits a later one.
 
     A liar can pretend that. So the pause between two hand-overs doubles each time, whoever asked."""
-    if not core.is_primary or message.view <= core.view or not message.is_changing_view:
+    if not core.is_primary or not waits_alone(core, message) or core.primary in core.accomplices:
         return
-    if core.primary in core.accomplices:
-        return
-    if message.replica not in leavers(core):
-        return  # the peer is recovering, or its VIEW-CHANGE has not arrived
     hand_overs, wait = core.hand_overs, TIMEOUTS * core.timers.base
     since = hand_overs.waiting_since.setdefault(message.replica, core.now)
     if core.now >= max(since + wait, hand_overs.paused_until):

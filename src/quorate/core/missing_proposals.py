@@ -68,7 +68,7 @@ def settle(core: Core) -> None:
         (digest, since), slot = core.reach.vouched[number], core.log.slot(number)
         if slot.digest is not None or slot.decided not in (None, digest):
             del core.reach.vouched[number]
-        elif (batch := _batch_of(core, digest)) is None:
+        elif (batch := batch_of(core, digest)) is None:
             core.missing[digest] = 0
         elif core.certifies_proposals:  # the signed proposal was sent ahead of the batch, or a STATUS will bring it
             del core.reach.vouched[number]
@@ -78,7 +78,8 @@ def settle(core: Core) -> None:
             core.touched.add(number)
 
 
-def _batch_of(core: Core, digest: bytes) -> OpenBatch | None:
+def batch_of(core: Core, digest: bytes) -> OpenBatch | None:
+    """Return a batch that the log holds, or that a peer has pushed."""
     pushed = (batch for batches in core.reach.pushed_here.values() for batch in batches if batch.digest == digest)
     return core.log.batch(digest) or next(pushed, None)
 
@@ -129,7 +130,12 @@ def _in_flight(core: Core, after: int) -> range:
     return range(after + 1, min(core.log.highest_proposed, after + AHEAD_MAX) + 1)
 
 
+def expects_pushes(core: Core) -> bool:
+    """Whether peers may send batches unasked (PP-8, DEC-3)."""
+    return is_eager(core) or core.mode is Mode.VIEW_CHANGE
+
+
 def keep_pushed(core: Core, peer: int, batch: OpenBatch) -> None:
-    """PP-8: keep a batch that nobody has asked for in memory. The PREPAREs that vouch for it may follow."""
-    if is_eager(core) and batch.size <= BLOCK_BYTES:
+    """Keep a batch that nobody has asked for in memory. The PREPAREs or DECIDED claims for it may follow."""
+    if expects_pushes(core) and batch.size <= BLOCK_BYTES:
         core.reach.pushed_here.setdefault(peer, deque(maxlen=AHEAD_MAX)).append(batch)

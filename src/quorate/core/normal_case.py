@@ -372,8 +372,9 @@ def release_commits(core: Core) -> None:
 
 def can_wait(core: Core, commit: Commit) -> bool:
     """Whether a COMMIT may be delayed. It may if its batch was answered tentatively (or will be once its predecessor
-    commits), no later batch is proposed, and no read is waiting (RO-6)."""
-    if core.tentative is None or len(core.reads) or commit.sequence_number != core.log.highest_proposed:
+    commits), no later batch is proposed, and neither a read (RO-6) nor a replica outside the view (DEC-3) waits."""
+    is_awaited = len(core.reads) or core.hand_overs.informed_until
+    if core.tentative is None or is_awaited or commit.sequence_number != core.log.highest_proposed:
         return False
     if core.tentative.sequence_number == commit.sequence_number:
         return core.tentative.batch.digest == commit.digest  # a new view may have prepared another one

@@ -23,6 +23,7 @@ from quorate.core import (
 )
 from quorate.core.backlog import Lease
 from quorate.core.context import Core
+from quorate.core.estimates import BLOCK_BYTES
 from quorate.core.log import Phase, Slot, open_batch
 from quorate.core.normal_case import decide
 from quorate.core.ports import Opened
@@ -66,6 +67,7 @@ def settle(core: Core) -> None:
     for peer, digests in missing_proposals.take_pushes(core):
         if allowance.may_answer(core, peer):
             send_with_proposals(core, peer, digests)
+    announce_decisions(core)
     is_catching_up = checkpoints.is_catching_up(core)
     if core.missing and (core.network.round_trip or is_catching_up) and core.transfer is None:
         want_ahead(core, FETCH_MAX if is_catching_up else AHEAD_MAX)
@@ -172,6 +174,10 @@ def on_status(core: Core, opened: Opened) -> None:
     assert isinstance(message, Status)
     peer = message.replica
     hear_marks(core, message)
+    if hand_over.waits_alone(core, message):
+        if not core.hand_overs.informed_until:
+            core.hand_overs.last_announced = core.last_executed
+        core.hand_overs.informed_until[peer] = core.now + 2 * IDLE_FACTOR * core.status_interval
     hand_over.heard_status(core, message)
     has_advanced = advance_lease(core, message)
     if core.now < core.answered_status.get(peer, -core.status_interval) + core.status_interval // 2:
@@ -265,6 +271,23 @@ def help_with_decisions(core: Core, message: Status) -> None:
         core.send(message.replica, Decided(entries, core.replica_id))
 
 
+def announce_decisions(core: Core) -> None:
+    """DEC-3: send new decisions to the replicas that wait alone for a later view. A lying primary does not hand over
+    to them, and clients may need their replies. The f + 1 replicas after each send the small batches too."""
+    state, last = core.hand_overs, core.last_executed
+    if not state.informed_until or last <= state.last_announced:
+        return
+    entries = decided_claims(core, range(max(state.last_announced, last - DECIDED_MAX) + 1, last + 1))
+    batches = (core.log.batch(entry.digest) for entry in entries[-missing_proposals.AHEAD_MAX :])
+    small = tuple(batch.digest for batch in batches if batch is not None and batch.size <= BLOCK_BYTES)
+    state.last_announced = last
+    state.informed_until = {peer: until for peer, until in state.informed_until.items() if core.now < until}
+    for peer in state.informed_until if entries else ():
+        if (core.replica_id - peer) % core.replica_count <= core.quorums.weak and allowance.may_answer(core, peer):
+            send_batches(core, peer, small)
+        core.send(peer, Decided(entries, core.replica_id))
+
+
 def decided_claims(core: Core, numbers: Iterable[int]) -> tuple[Chosen, ...]:
     """Return the decided digests of those sequence *numbers* that are in the log or the backlog."""
     digests = ((number, core.log.decided_digest(number) or core.backlog.digests.get(number)) for number in numbers)
@@ -325,6 +348,8 @@ def on_decided(core: Core, opened: Opened) -> None:
         claims = sum(1 for digest in slot.claims.values() if digest == entry.digest)
         if slot.decided is None and claims >= core.quorums.weak:
             decide(core, slot, entry.digest)
+            if core.log.batch(entry.digest) is None and (pushed := missing_proposals.batch_of(core, entry.digest)):
+                core.keep_batch(pushed, entry.sequence_number)
             core.touched.add(entry.sequence_number)
             core.trace("decided", sequence_number=entry.sequence_number, digest=entry.digest)
 

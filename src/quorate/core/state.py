@@ -128,6 +128,10 @@ class HandOvers:
         """The last view that was handed over."""
         self.waiting_since: dict[int, int] = {}
         """When each replica first reported, in this view, that it is waiting for a later one."""
+        self.informed_until: dict[int, int] = {}
+        """Until when each of these replicas is sent every decision (DEC-3)."""
+        self.last_announced = 0
+        """The highest sequence number whose decision they were sent."""
         self.count = 0
         """Number of hand-overs since startup to rejoin a replica that left the view alone."""
         self.paused_until = 0

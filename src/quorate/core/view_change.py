@@ -56,6 +56,7 @@ def leave(core: Core, view: int) -> None:
     core.views.changes += 1
     core.views.pending_new_view = None
     core.hand_overs.waiting_since.clear()
+    core.hand_overs.informed_until.clear()
     core.parked.clear()
 
 
