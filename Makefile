@@ -88,7 +88,7 @@ test-on-debian-python:
 test-on-newest-python:
 	$(call on_python,$(NEWEST_PYTHON),$(ALL_OBJECTS) $(addprefix --ignore ,$(COSTLY_OBJECTS)))
 
-test-long: $(FOR_TESTS) native-checked $(GENERATORS)/.others  ## What CI leaves out: long samples of seeds, attacks and small worlds.
+test-long: $(FOR_TESTS) native-checked $(GENERATORS)/.others packages-for-deploy  ## What CI leaves out: long samples of seeds, attacks and small worlds.
 	$(PYTEST) --tier long $(ARGS)
 ifeq ($(ARGS),)
 	QUORATE_NATIVE=0 $(PYTEST) -m 'not processes' $(TESTS_IN_PYTHON)
@@ -97,11 +97,13 @@ ifeq ($(ARGS),)
 endif
 
 .PHONY: test-long-part test-other-pythons audit
-COMMIT = $(shell git rev-parse --short=12 HEAD)
+COMMIT = $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo 0)
 PART = --tier long --part $(COMMIT)
+if_in_part = ! $(BIN)/pytest $(PART) --collect-only $(1) >/dev/null || $(MAKE) --no-print-directory $(2)
 test-long-part: $(FOR_TESTS) native-checked $(GENERATORS)/.python  ## The twentieth of the long tests that the commit's hash chooses; COMMIT=HASH takes that of another.
 	@echo "to repeat this part of the long tests: make test-long-part COMMIT=$(COMMIT)"
-	@! $(BIN)/pytest $(PART) --collect-only tests/end_to_end/test_http_clients.py >/dev/null || $(MAKE) --no-print-directory $(GENERATORS)/.others
+	@$(call if_in_part,tests/end_to_end/test_http_clients.py,$(GENERATORS)/.others)
+	@$(call if_in_part,tests/end_to_end/test_alerts.py tests/monitor/test_deploy.py,packages-for-deploy)
 	$(PYTEST) $(PART) --durations 5 $(ARGS)
 
 test-other-pythons: $(FOR_TESTS) native-checked  ## Classes, rules and the client on the versions of Python that CI leaves out.
@@ -149,6 +151,7 @@ redis-py: $(VENV)/.installed  ## redis-py's own tests against a cluster of four,
 	nice -n 10 $(BIN)/python tools/redis_py.py $(ARGS)
 
 applications: $(VENV)/.installed  ## Celery, BullMQ and others that use Redis, unchanged, while the primary is killed; ARGS="celery bullmq" chooses.
+	@[ "$$CI" != true ] || type -P npm go sidekiq >/dev/null || $(call apt_install,npm golang ruby-sidekiq)
 	@nice -n 10 $(BIN)/python tools/applications/run.py $(ARGS)
 
 .PHONY: nfs-guest packages-for-nfs-guest
@@ -185,10 +188,14 @@ $(GENERATORS)/.others: $(GENERATORS)/.python
 	  -DoutputDirectory=$(abspath $(GENERATORS)) -Dmdep.stripVersion
 	@touch $@
 
-.PHONY: deploy-check
-deploy-check: $(VENV)/.installed-for-development  ## Check the files in deploy with the tools that are installed.
-	@type -P promtool >/dev/null || $(call apt_install,prometheus)
+.PHONY: deploy-check packages-for-deploy
+deploy-check: $(VENV)/.installed-for-development packages-for-deploy  ## Check the files in deploy with the programs that read them.
 	$(BIN)/pytest tests/monitor/test_deploy.py $(ARGS)
+
+packages-for-deploy: $(GENERATORS)/.python packages-for-chaos
+	@type -P promtool vde_switch wirefilter docker-compose systemd-analyze >/dev/null || \
+	  $(call apt_install,prometheus vde-switch vde-wirefilter docker-compose systemd)
+	@[ -x $(GENERATORS)/bin/kubernetes-validate ] || $(GENERATORS)/bin/pip install --quiet --disable-pip-version-check kubernetes-validate
 
 .PHONY: machines-check packages-for-machines
 machines-check: packages-for-machines $(if $(filter systemd,$(ARGS)),,build/kubernetes/bin/kubectl) wheels  ## As root: the deployment guide under systemd and Kubernetes, while a client writes; ARGS="systemd --keep" keeps the machines.
@@ -203,8 +210,7 @@ build/kubernetes/bin/kubectl:
 	micromamba create --quiet --yes --prefix $(abspath build/kubernetes) --override-channels --channel conda-forge kubernetes-{server,client}=1.34 etcd
 
 .PHONY: sites-check
-sites-check: $(VENV)/.installed-for-development native-checked packages-for-chaos  ## As root: four replicas in network namespaces with delays; faults, their alerts in Prometheus, and a rolling restart.
-	@type -P promtool vde_switch wirefilter >/dev/null || $(call apt_install,prometheus vde-switch vde-wirefilter)
+sites-check: $(VENV)/.installed-for-development native-checked packages-for-deploy  ## As root: four replicas in network namespaces with delays; faults, their alerts in Prometheus, and a rolling restart.
 	$(BIN)/pytest tests/end_to_end/test_alerts.py $(ARGS)
 
 # Others' tests of file systems: from the PATH, or else built into the virtual environment.

@@ -18,6 +18,7 @@ from typing import Any
 import pytest
 
 from end_to_end.sites import DELAYS_MS, HOSTS, OWN_HOST, Sites
+from support.needs import unavailable
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
 QUORATE = (sys.executable, "-m", "quorate")
@@ -97,7 +98,7 @@ class Operator:
 @pytest.fixture
 def operator(tmp_path_factory: pytest.TempPathFactory, helpers: Any) -> Iterator[Operator]:
     if os.geteuid() != 0 or not all(map(shutil.which, PROGRAMS)):
-        pytest.skip(f"this needs root, and {', '.join(PROGRAMS)}")
+        unavailable(f"this needs root, and {', '.join(PROGRAMS)}", "run `make sites-check` as root")
     place = tmp_path_factory.mktemp("sites")  # a short path, for the sockets in it
     with ExitStack() as stack:
         yield Operator(Sites(place, stack, helpers.eventually), place, helpers)

@@ -1,4 +1,4 @@
-"""The files in deploy/. What needs a tool that is not installed is skipped."""
+"""The files in deploy/."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ import yaml
 from quorate.cli.gateway import read_password
 from quorate.cli.main import cli
 from quorate.folders.folder import load_client, load_replica
-from support.needs import need_root
+from support.needs import need_root, unavailable
 
 ROOT = Path(__file__).parents[2]
 DEPLOY = ROOT / "deploy"
@@ -25,7 +25,7 @@ DEPLOY = ROOT / "deploy"
 def tool(*command: object) -> str:
     """What a tool prints, which has to succeed."""
     if shutil.which(str(command[0])) is None:
-        pytest.skip(f"{command[0]} is not installed")
+        unavailable(f"{command[0]} is not installed", "run `make deploy-check`")
     done = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout + done.stderr
@@ -64,7 +64,7 @@ def test_compose_accepts_its_file() -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["quorate.yaml", "backup.yaml"])
 def test_the_manifests_fit_the_schemas_of_kubernetes(name: str) -> None:
-    tool("kubernetes-validate", "--strict", DEPLOY / "kubernetes" / name)
+    tool(ROOT / ".venv/generators/bin/kubernetes-validate", "--strict", DEPLOY / "kubernetes" / name)
 
 
 def test_every_command_line_in_the_files_is_understood() -> None:

@@ -15,9 +15,12 @@ from quorate.messages.protocol import (
     Commit,
     Decided,
     FetchBatches,
+    FetchState,
     Inspect,
     Inspection,
     Message,
+    NewConfiguration,
+    NewKey,
     NewView,
     Outcome,
     Prepare,
@@ -25,6 +28,7 @@ from quorate.messages.protocol import (
     Reply,
     Request,
     Stance,
+    StatePieces,
     Status,
     Stuck,
     ViewChange,
@@ -47,8 +51,12 @@ OF_REPLICA_1: list[Message] = [
     FetchBatches((), 1),
     Batches(1),
     Stuck(1, A, 0, Stance.STUCK, 1),
+    FetchState(1, (), 1),
+    StatePieces(1, (), 1),
+    NewKey(1, A, 1),
+    NewConfiguration(A, 1, 0),
 ]
-FORWARDABLE = {"PrePrepare", "Checkpoint", "ViewChange", "NewView", "Stuck"}
+FORWARDABLE = {"PrePrepare", "Checkpoint", "ViewChange", "NewView", "NewKey", "Stuck"}
 REQUEST = Request(CLIENT, 0, 1, ())
 
 

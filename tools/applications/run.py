@@ -111,7 +111,7 @@ def attempt(program: Program, jobs: int) -> str:
     """Install it and run it. Returns the last column of the table."""
     missing = why_not(program)
     if missing is not None:
-        return f"skipped: {missing}"
+        return f"{'FAILED' if os.environ.get('CI') == 'true' else 'skipped'}: {missing}"
     try:
         install(language_of(program))
     except subprocess.CalledProcessError as error:
@@ -141,7 +141,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         description="Run programs that use Redis against a cluster whose primary is killed meanwhile.",
         epilog='Example: make applications ARGS="celery bullmq". '
-        "Exit codes: 0 all work or were skipped; 1 one failed; 2 there is no such program.",
+        "Exit codes: 0 all work or were skipped; 1 one failed, or was missing with CI=true; 2 unknown program.",
     )
     parser.add_argument("name", nargs="*", help=", ".join(program.name.lower() for program in PROGRAMS))
     parser.add_argument(

@@ -14,11 +14,7 @@ from zoneinfo import ZoneInfo
 
 from msgspec import UNSET, Raw, Struct, UnsetType
 from msgspec.msgpack import Ext
-
-try:
-    from pydantic import BaseModel
-except ImportError:
-    BaseModel = None
+from pydantic import BaseModel
 
 Colour = Enum("Colour", {"RED": 1, "GREEN": "green", "BLUE": (0, 0, 255), "NONE": None, "CRIMSON": 1})
 Level = IntEnum("Level", {"LOW": 1, "HIGH": 2**70})

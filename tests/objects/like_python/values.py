@@ -12,7 +12,6 @@ from zoneinfo import ZoneInfo
 from msgspec import Raw, UnsetType
 from msgspec.msgpack import Ext
 
-from objects.like_python.prelude import BaseModel
 from quorate import Log, Map
 from quorate.objects.values.forms import FORMS
 
@@ -194,7 +193,8 @@ FLAVOURS = [
     ("class {}(Struct):", MUTABLE),
     ("class {}(Struct, frozen=True, array_like=True):", FROZEN),
     ("class {}(Struct, kw_only=True, tag=True, rename='upper', omit_defaults=True):", MUTABLE),
-    *([("class {}(BaseModel):", MUTABLE), ("class {}(BaseModel, frozen=True):", FROZEN)] if BaseModel else []),
+    ("class {}(BaseModel):", MUTABLE),
+    ("class {}(BaseModel, frozen=True):", FROZEN),
 ]
 KNOWN_TO_PYDANTIC = ("int", "bool", "float", "date", "UUID", "Colour", "list[int]", "set[int]")
 

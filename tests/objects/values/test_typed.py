@@ -15,7 +15,9 @@ from typing import Any, AnyStr, Generic, Literal, NamedTuple, TypedDict
 from unittest.mock import patch
 from uuid import UUID
 
+import attrs
 import msgspec
+import pydantic
 import pytest
 
 import quorate
@@ -86,27 +88,25 @@ class Entry(TypedDict):
     tags: list[str]
 
 
-OF_LIBRARIES = {}
-with suppress(ImportError):  # the runs on other Pythons lack them
-    import attrs
-    import pydantic
+@attrs.define
+class Defined:
+    price: Decimal = Decimal(1)
 
-    @attrs.define
-    class Defined:
-        price: Decimal = Decimal(1)
 
-    class Model(pydantic.BaseModel):
-        number: int = 0
-        tags: list[str] = []
+class Model(pydantic.BaseModel):
+    number: int = 0
+    tags: list[str] = []
 
-    class OpenModel(Model, extra="allow"):
-        pass
 
-    OF_LIBRARIES = {
-        Defined: [Defined(), Defined("free")],
-        Model: [Model(), Model(tags=["a"], number=1), Model.model_construct(number="1")],
-        OpenModel: [OpenModel(), OpenModel(note="extra")],
-    }
+class OpenModel(Model, extra="allow"):
+    pass
+
+
+OF_LIBRARIES = {
+    Defined: [Defined(), Defined("free")],
+    Model: [Model(), Model(tags=["a"], number=1), Model.model_construct(number="1")],
+    OpenModel: [OpenModel(), OpenModel(note="extra")],
+}
 
 SCOPE = Scope([Colour, Level, Item, Gift, Point, Checked, Tree, Slotted, Struct, Pair, *OF_LIBRARIES])
 (OTHER_NAN,) = struct.unpack(">d", bytes.fromhex("7ff8000000000001"))

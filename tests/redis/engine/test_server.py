@@ -30,6 +30,8 @@ def test_command_information_is_that_of_redis(subject: Any, oracle: Any) -> None
         _parsed(oracle.ask("COMMAND", "INFO", *COMMANDS)),
         strict=True,
     ):
+        if theirs is None and COMMANDS[ours[0].decode()].state_format >= 6:  # newer than the oracle
+            continue
         assert [*ours[:2], *ours[3:6]] == [*theirs[:2], *theirs[3:6]]
         assert (ours[2] == [b"write"]) == (b"write" in theirs[2]) or not theirs[2]  # XGROUP: its subcommands have some
 

@@ -516,12 +516,11 @@ def test_the_files_of_an_older_cluster_name_the_setting_only_if_it_was_changed(s
     members, settings = (Member("127.0.0.1", 1, "0" * 64),), Settings(operation_work_ms=work)
     configuration = ClusterConfiguration("0" * 32, "0" * 32, "redis", members, (), settings, state_format=state_format)
     assert ("operation_work_ms" in render_configuration(configuration)) == is_stated
-    older = msgspec.json.encode(configuration).partition(b',"chain":')[0].replace(b',"multi_party":false', b"") + b"}"
-    for default in (b',"operation_work_ms":1000', b',"checkpoint_bytes":33554432', b',"early_proposals":false'):
-        older = older.replace(default, b"")
-    older = older.replace(b',"once_bytes_per_client_max":1073741824', b"")
-    older = older.replace(b',"history_bytes":0', b"")
-    assert configuration.as_json() == older.replace(b',"call_cpu_ms":0', b"")
+    older = msgspec.json.encode(configuration).partition(b',"chain":')[0] + b"}"
+    names = Settings.__struct_fields__
+    for name in names[names.index("operation_work_ms") :]:
+        older = older.replace(b"," + msgspec.json.encode({name: getattr(Settings(), name)})[1:-1], b"")
+    assert configuration.as_json() == older
 
 
 def test_a_query_that_needs_much_work_is_ordered(subject):
