@@ -99,7 +99,7 @@ def test_a_removed_tree_is_copied_back(begin, helpers):
     reconfigure(helpers)
     quorate("files rm shop /photos -r")
     start_copy_before("Unlink", helpers)
-    assert "cat.jpg" in found("Unlink")[0]["operation"]
+    assert "Unlink default:/photos/cat.jpg" in found("Unlink")[0]["operation"]
     quorate("files get past /photos rescued")
     quorate("files put shop rescued /photos")
     quorate("files get shop /photos/cat.jpg cat.jpg")

@@ -150,6 +150,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.fsspec_names": set(),
     "files.fsspec_files": {"files.client", "files.paths"},
     "files.text": {"errors", "files.protocol"},
+    "files.history": {"core", "files.engine", "files.protocol", "store", "wording"},
     "files.tools": {"files.protocol"},
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
     "backup": {

@@ -7,7 +7,7 @@ import json
 import re
 import sys
 from collections.abc import Iterator
-from contextlib import chdir, contextmanager, nullcontext
+from contextlib import chdir, closing, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
@@ -18,7 +18,7 @@ import click
 
 from quorate.backup import classes, stored
 from quorate.backup.history.archive import Archive, Span
-from quorate.backup.history.entries import Entry, entries_of
+from quorate.backup.history.entries import Chronicle, Entry
 from quorate.backup.history.parts import Part
 from quorate.backup.history.playback import Playback
 from quorate.backup.history.positions import Order, Position, files_between, order_of, position_after, time_of
@@ -79,7 +79,7 @@ def _pattern_for(text: str) -> re.Pattern[str]:
 
     def spellings(letter: str) -> Iterator[str]:
         yield letter
-        if letter in "\"'":
+        if letter in "\"';":
             yield f"\\{letter}"
         for case in (letter, letter.lower(), letter.upper()):
             yield repr(case.encode(errors="surrogateescape"))[2:-1]
@@ -216,10 +216,11 @@ def _list(archive: Archive, wanted: _Range, query: _Query, seen: _Seen, out: Tex
 
 
 def _list_span(archive: Archive, span: Span, wanted: _Range, query: _Query, seen: _Seen, out: TextIO) -> None:
-    with _playback(archive, span) as playback:
+    service = archive.anchor.configuration.service
+    with _playback(archive, span) as playback, closing(Chronicle(playback.executor, service)) as chronicle:
         for part in playback.increments:
             with TemporaryFile("w+", encoding="utf-8") as unproven:
-                unproven.writelines(_lines(archive, playback, part, wanted, query, seen))
+                unproven.writelines(_lines(archive, playback, chronicle, part, wanted, query, seen))
                 unproven.seek(0)
                 # On a terminal, the progress bar moves down for what is written to standard error.
                 target = sys.stderr if out.isatty() and sys.stderr.isatty() else out
@@ -229,17 +230,17 @@ def _list_span(archive: Archive, span: Span, wanted: _Range, query: _Query, seen
 
 
 def _lines(
-    archive: Archive, playback: Playback, part: Part, wanted: _Range, query: _Query, seen: _Seen
+    archive: Archive, playback: Playback, chronicle: Chronicle, part: Part, wanted: _Range, query: _Query, seen: _Seen
 ) -> Iterator[str]:
-    executor, service = playback.executor, archive.anchor.configuration.service
+    executor = playback.executor
     rank = archive.timelines.index(part.timeline)
     prefix = f"{part.timeline[:8]}:" if query.as_json or len(archive.timelines) > 1 else ""
     for number, batch, skips in playback.batches(part):
-        executions = executor.step(batch, skips)
+        chronicle.step(batch, skips)
         if wanted.start < (rank, number + 1, 0) and (rank, number, 0) < wanted.stop:
             grants = (executor.grant_of(request.client) for request in batch.requests)
             seen.clients.update(grant.name for grant in grants if grant is not None)
-            for entry in entries_of(number, executions, executor, service, query.client):
+            for entry in chronicle.entries(number, query.client):
                 is_wanted = wanted.start <= (rank, number, entry.place) < wanted.stop
                 if is_wanted and any(map(query.grep.search, (entry.operation, entry.result))):
                     seen.has_match = True

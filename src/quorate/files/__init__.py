@@ -11,6 +11,7 @@ DESCRIPTION: Final = Description(
     examples=lazy("quorate.files.tools:examples"),
     encode=lazy("quorate.files.text:encode"),
     show_operation=lazy("quorate.files.text:show_operation"),
+    narrator=lazy("quorate.files.history:PathNarrator"),
     for_people=lazy("quorate.files.text:for_people"),
     for_programs=lazy("quorate.files.text:for_programs"),
     is_error=is_refusal,

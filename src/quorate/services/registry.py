@@ -105,6 +105,9 @@ class Description(NamedTuple):
     """For receipts: returns why an operation's result would not prove its execution, or None if it would."""
     endless_calls: Callable[[Any], Any] | None = None
     """For `chaos`: makes a `lab.chaos.endless_calls.EndlessCalls` from an administrator's folder."""
+    narrator: Callable[[Any], Any] | None = None
+    """For `history`, if operations make sense only with the state: makes a `backup.history.entries.Narrator` from the
+    service with which a replay begins."""
 
 
 def describe(name: str) -> Description:

@@ -20,6 +20,7 @@ from quorate.files.fuse.listings import PAGE_ENTRIES
 from quorate.files.protocol import operations as op
 from quorate.files.protocol import results
 from quorate.files.protocol.calls import Call, Caller
+from quorate.files.protocol.effects import CREATIONS, REMOVALS, changed_names
 from quorate.files.protocol.errors import Errno
 from quorate.files.protocol.limits import NAME_BYTES_MAX
 from quorate.files.protocol.results import Attributes, Result
@@ -30,8 +31,6 @@ QUERIES: Final = (op.GetAttributes, op.Lookup, op.ReadDirectory, op.Read, op.Rea
 ANY: Final = -1
 """A wildcard in a set of inodes, for one whose number is unknown."""
 _DOTS: Final = (b".", b"..")
-_CREATIONS: Final = (op.Create, op.MakeDirectory, op.MakeSymlink, op.MakeSpecial, op.Link)
-_REMOVALS: Final = (op.Unlink, op.RemoveDirectory)
 _UPDATES: Final = (op.SetAttributes, op.Write, op.Allocate, op.PunchHole, op.SetXattr, op.RemoveXattr)
 
 
@@ -150,7 +149,7 @@ class VolumeCache:
         if isinstance(call.operation, _UPDATES):
             for cached in self._editing(pending, call.operation.inode):
                 cached.apply((*call.after, call.operation))
-        for directory, name, inode in _changed_names(call.operation, result):
+        for directory, name, inode in changed_names(call.operation, result):
             for cached in self._editing(pending, directory):
                 cached.set_name(name, inode)
         for inode in pending.changes | files.keys():
@@ -172,11 +171,11 @@ class VolumeCache:
     def _changed_by(self, step: op.Operation[Result]) -> set[int]:
         if isinstance(step, _UPDATES):
             return {step.inode}
-        if isinstance(step, _CREATIONS):
+        if isinstance(step, CREATIONS):
             changed = {step.directory, step.inode} if isinstance(step, op.Link) else {step.directory}
             is_racing = any(step.directory in other.changes for other in self._pending)
             return changed | {ANY} if is_racing else changed
-        if isinstance(step, _REMOVALS):
+        if isinstance(step, REMOVALS):
             return {step.directory} | self.named(step.directory, step.name)
         if isinstance(step, op.Rename):
             files = self.named(step.directory, step.name) | self.named(step.new_directory, step.new_name)
@@ -239,15 +238,3 @@ def _changed_files(result: Result) -> dict[int, Attributes]:
         case results.Renamed(source, target, file, other):
             files = [file, other, source.after, target.after]
     return {file.inode: file for file in files if file is not None}
-
-
-def _changed_names(step: op.Operation[Result], result: Result) -> Iterator[tuple[int, bytes, int | None]]:
-    if isinstance(step, _CREATIONS) and isinstance(result, results.Named):
-        yield step.directory, step.name, result.file.inode
-    elif isinstance(step, _REMOVALS):
-        yield step.directory, step.name, None
-    elif isinstance(step, op.Rename) and isinstance(result, results.Renamed):
-        other = None if result.other is None else result.other.inode
-        stays = step.flag is op.RenameFlag.EXCHANGE or other == result.file.inode  # two names of one file both stay
-        yield step.directory, step.name, other if stays else None
-        yield step.new_directory, step.new_name, result.file.inode

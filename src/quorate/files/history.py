@@ -1,0 +1,173 @@
+"""Describes replayed calls by their paths, for `quorate history`.
+
+Calls name inodes, and the state does not lead from a file to its names. So a temporary database holds all names. It is
+filled from the state at which the replay begins, and follows each call. SQLite keeps only a few megabytes in memory.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator
+from functools import cache
+from stat import S_IFDIR
+from typing import Final
+
+from msgspec.structs import asdict, fields
+
+from quorate.core.ports import Context
+from quorate.files.engine import directories, volumes
+from quorate.files.engine.execution import VOLUME_NAMES
+from quorate.files.engine.inodes import INODES
+from quorate.files.engine.service import FileService
+from quorate.files.engine.transaction import Transaction
+from quorate.files.protocol import operations as op
+from quorate.files.protocol.calls import AnyOperation, decode_call, is_refusal
+from quorate.files.protocol.effects import CREATIONS, NameChange, changed_names
+from quorate.files.protocol.errors import Errno
+from quorate.files.protocol.limits import DEPTH_MAX
+from quorate.files.protocol.results import Entry, Result
+from quorate.store import Store
+from quorate.wording import printable
+
+_VOLUMES: Final = 0
+"""The directory in which the index has the root of each volume."""
+_LINKS_SHOWN_MAX: Final = 16
+_PATH_FIELDS: Final = {"inode": "", "directory": "name", "new_directory": "new_name"}
+"""The fields of operations that hold an inode, each with the field that may hold a name in it."""
+_CONTENTS: Final = ("data", "value")
+_UNSHOWN: Final = ("opened", "verifier", "time")
+_FINDING: Final = (op.GetRoot, op.SetVolume, op.Lookup, *CREATIONS)
+"""The operations whose last path is what `FOUND` then stands for."""
+
+
+class _Names:
+    """All directory entries, on disk."""
+
+    def __init__(self) -> None:
+        self.database: Final = sqlite3.connect("")  # a temporary file, which needs no commit
+        self.database.executescript(
+            "CREATE TABLE names (directory, name, inode, PRIMARY KEY (directory, name)) WITHOUT ROWID;"
+            "CREATE INDEX by_inode ON names (inode)"
+        )
+
+    def set(self, directory: int, name: bytes, inode: int | None) -> None:
+        if inode is None:
+            self.database.execute("DELETE FROM names WHERE directory = ? AND name = ?", (directory, name))
+        else:
+            self.database.execute("REPLACE INTO names VALUES (?, ?, ?)", (directory, name, inode))
+
+    def paths_of(self, inode: int) -> str:
+        """The path of an inode, or those of its hard links. One without a name is shown by its number."""
+        return " = ".join(self._path(*link) for link in self._links(inode)) or f"inode {inode}"
+
+    def _links(self, inode: int) -> list[tuple[int, bytes]]:
+        query = "SELECT directory, name FROM names WHERE inode = ? LIMIT ?"
+        return self.database.execute(query, (inode, _LINKS_SHOWN_MAX)).fetchall()
+
+    def _path(self, directory: int, name: bytes) -> str:
+        names = [name]
+        while directory != _VOLUMES and len(names) < DEPTH_MAX and (links := self._links(directory)):
+            [(directory, name)] = links
+            names.append(name)
+        top = f"{_shown(names.pop())}:" if directory == _VOLUMES else f"inode {directory}"
+        return f"{top}/{_shown(b'/'.join(reversed(names)))}"
+
+
+class PathNarrator:
+    """A `Narrator` (`backup.history.entries`) for a replay that begins with the state of *service*."""
+
+    def __init__(self, service: FileService) -> None:
+        self._names = _Names()
+        for entry in _all_names(service.store):
+            self._names.set(*entry)
+        self._executed: list[tuple[bytes, list[list[NameChange]]]] = []
+        """The calls of this batch, with the changes of each step."""
+
+    def execute(self, service: FileService, operation: bytes, context: Context) -> bytes:
+        """Execute a call, and note how it changes names."""
+        steps: list[list[NameChange]] = []
+
+        def note(step: AnyOperation, result: Result, found: int) -> None:
+            roots = [(_VOLUMES, step.volume, found)] if isinstance(step, op.SetVolume) else []
+            steps.append([*roots, *changed_names(step, result)])
+
+        service.on_step = note
+        answer = service.execute(operation, context)
+        self._executed.append((operation, [] if is_refusal(answer) else steps))
+        return answer
+
+    def end_batch(self) -> dict[int, str]:
+        """Describe the calls that were executed since the last time, by the `id` of their bytes."""
+        executed, self._executed = self._executed, []
+        return {id(operation): self.describe(operation, steps) for operation, steps in executed}
+
+    def describe(self, operation: bytes, changes: list[list[NameChange]] | None = None) -> str:
+        """Describe a call. Each step has the paths that the *changes* of the earlier ones have left."""
+        if (call := decode_call(operation)) is None:
+            return f"a malformed call of {len(operation)} bytes"
+        texts, found, changes_left = [], "inode 0", iter(changes or ())
+        for step in (*call.after, call.operation):
+            paths, details = self._arguments(step, found)
+            texts.append(" ".join([type(step).__name__, *paths, *details]))
+            found = paths[-1] if isinstance(step, _FINDING) else found
+            for change in next(changes_left, ()):
+                self._names.set(*change)
+        return f"uid {call.caller.uid}: {'; '.join(texts)}"
+
+    def outcome(self, answer: bytes) -> tuple[str, bool]:
+        """Say whether a call has failed, and why. A result would show contents, and the names of other files."""
+        return (Errno(answer[0]).name, True) if is_refusal(answer) else ("OK", False)
+
+    def close(self) -> None:
+        """Remove the temporary database."""
+        self._names.database.close()
+
+    def _arguments(self, step: AnyOperation, found: str) -> tuple[list[str], list[str]]:
+        """Return the paths that a step names, and its other arguments that differ from their defaults."""
+        left = asdict(step)
+        paths = [f"{_shown(left.pop('volume'))}:/"] if "volume" in left else []
+        for inode_field, name_field in _PATH_FIELDS.items():
+            if (inode := left.pop(inode_field, None)) is not None:
+                path = found if inode == op.FOUND else self._names.paths_of(inode)
+                paths.append(f"{path.removesuffix('/')}/{_shown(left.pop(name_field))}" if name_field in left else path)
+        defaults = _defaults_of(type(step))
+        return paths, [
+            _detail(name, one) for name, one in left.items() if name not in _UNSHOWN and one != defaults[name]
+        ]
+
+
+def _all_names(store: Store) -> Iterator[tuple[int, bytes, int]]:
+    """Yield the roots, and every entry below them. Memory grows only with the depth."""
+
+    def entries_of(directory: int) -> Iterator[tuple[int, Entry]]:
+        tx = Transaction(store)  # one for all would cache every inode
+        for entry in directories.entries_after(tx, INODES.get(tx, directory), len(directories.DOTS)):
+            yield directory, entry
+
+    for root in volumes.all_roots(Transaction(store)):
+        yield _VOLUMES, VOLUME_NAMES.get(Transaction(store), root), root
+        stack = [entries_of(root)]
+        while stack:
+            for directory, entry in stack[-1]:
+                yield directory, entry.name, entry.inode
+                if entry.kind == S_IFDIR:
+                    stack.append(entries_of(entry.inode))
+                    break
+            else:
+                stack.pop()
+
+
+@cache
+def _defaults_of(operation: type[AnyOperation]) -> dict[str, object]:
+    return {field.name: field.default for field in fields(operation)}
+
+
+def _detail(name: str, value: object) -> str:
+    if isinstance(value, bytes):
+        return f"{len(value)} bytes" if name in _CONTENTS else f"{name}={_shown(value)}"
+    return f"{name}={value:o}" if name == "mode" else f"{name}={getattr(value, 'name', value)}"
+
+
+def _shown(name: bytes) -> str:
+    """Escape a name, so that it cannot pass for a further step."""
+    return printable(name.replace(b"\\", b"\\\\").replace(b";", b"\\;").decode(errors="backslashreplace"))
