@@ -29,7 +29,7 @@ from quorate.client.steps import Steps
 from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
 from quorate.objects.deliveries import Delivering, has_expired, refuse_undeliverable
-from quorate.objects.leases import call_at_expiry, has_grace, move_permit_timer, permit_timer
+from quorate.objects.leases import call_at_expiry, has_grace, is_abandoned, is_running, move_permit_timer, permit_timer
 from quorate.objects.lock_queues import leave_queue, waiters_ahead
 from quorate.objects.opened import AsStored, method_of, watched_as, without_types
 from quorate.objects.surroundings import time_offset
@@ -307,10 +307,10 @@ class Lock(Leased):
     @quorate.reads
     def available(self) -> int:
         """1 if the lock is free, and 0 if it is held or kept for a waiter."""
-        return 0 if self.timer or self._is_held() or waiters_ahead(self) else 1
+        return 0 if (self.timer and not is_abandoned(self.token)) or self._is_held() or waiters_ahead(self) else 1
 
     def _is_held(self) -> bool:
-        return self.until is not None and (quorate.now() < self.until or has_grace(self.timer))
+        return self.until is not None and is_running(self.token, self.until, self.timer)
 
     def _end_at(self, until: datetime | None) -> None:
         self.until, self.timer = until, _moved(self.timer, until, self._expire)
@@ -379,12 +379,14 @@ class Semaphore(Leased):
     def available(self) -> int:
         """How many permits are free, and not kept for waiters."""
         held = self._held() if self.taken and not self.timer else self.taken  # a read of the time would be ordered
-        return max(0, self.places - len(held) - waiters_ahead(self))
+        return max(0, self.places - sum(not is_abandoned(token) for token in held) - waiters_ahead(self))
 
     def _held(self) -> dict[int, datetime]:
         now = quorate.now() + time_offset()  # monotonic, because before format 5 permits have no timers
         return {
-            token: until for token, until in self.taken.items() if now < until or has_grace(permit_timer(self, token))
+            token: until
+            for token, until in self.taken.items()
+            if (now < until or has_grace(permit_timer(self, token))) and not is_abandoned(token)
         }
 
     def _expire(self) -> None:
@@ -440,7 +442,7 @@ class Election:
         return not _is_from_before_a_restore(self.terms)
 
     def _present(self) -> Leader | None:
-        is_led = self.leader is not None and (quorate.now() < self.leader.until or has_grace(self.timer))
+        is_led = self.leader is not None and is_running(self.leader.term, self.leader.until, self.timer)
         return self.leader if is_led else None
 
     def _expire(self) -> None:
@@ -577,13 +579,14 @@ class Queue(Delivering, Generic[T]):
         return [] if self.returns is None else [one for one in self.hidden.values() if one.until <= quorate.now()]
 
     def _catch_up(self) -> None:
-        """Add missing timers to deliveries from formats 1 and 2, and expire the oldest delivery if it is overdue."""
+        """Add timers to deliveries from formats 1 and 2. Expire abandoned deliveries, and the oldest if overdue."""
         if self.returns is not None:
             for number, taken in self.hidden.items():
                 self.timers[number] = quorate.call_at(taken.until, self._bring_back, number)
             for taken in self._late_without_timer():
                 self._bring_back(taken.number)
             self.returns = None
-        oldest = next(iter(self.hidden.values()), None)
+        while (oldest := next(iter(self.hidden.values()), None)) is not None and is_abandoned(oldest.number):
+            self._bring_back(oldest.number)
         if oldest is not None and has_expired(self, oldest):
             self._bring_back(oldest.number)

@@ -31,6 +31,7 @@ from quorate.backup.file import BackupReader, canonical_tables
 from quorate.backup.replay import Executor, State, configuration_after
 from quorate.backup.verification import Anchor, Summary, verify
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration, Settings
+from quorate.contract.hooks import hooks_of
 from quorate.core import approvals, members
 from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
@@ -151,6 +152,7 @@ class Restorer:
         self._passphrase_of = passphrase_of
         self._choices = choices or Choices()
         self._module: FilePath | None = None
+        self._is_private = False
         self._time = self._choices.time or time.time_ns() // 1000
         self._configuration = configuration_after(reader.description.sequence_number, reader.configuration)
         self.different: Sequence[Difference] = ()
@@ -165,6 +167,7 @@ class Restorer:
         _refuse_memory(wanted.settings, directory)
         old = None if wanted.authority is None else trust.open_old_authority(wanted.authority, self._passphrase_of)
         near = directory.absolute().parent  # the folder itself has to stay empty
+        self._is_private = wanted.is_frozen
         with self.filling(near) as filling:
             return self._fill_new_folder(directory, wanted, old, *self.state(filling))
 
@@ -231,7 +234,7 @@ class Restorer:
             _refuse_disputed_state(summary, supplement.tail.notes)
         self._module = classes.unpack(configuration.service, supplement.sources, summary.version)
         service = load_service(configuration.service, configuration.settings) if filling is None else filling.service
-        if summary.last == summary.sequence_number and not isinstance(service, ObjectsService):
+        if summary.last == summary.sequence_number and not isinstance(service, ObjectsService) and not self._is_private:
             return summary, state
         executor = Executor(configuration, service, state)
         if isinstance(service, ObjectsService):
@@ -251,6 +254,8 @@ class Restorer:
                 classes.require_sources_on_machine(service)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
             service.raise_token_floor(max(self._time, executor.agreed_time.now))
+        if self._is_private and (forget_clients := hooks_of(service).forget_clients) is not None:
+            forget_clients()
         return executor.state()
 
     def _first_tables(

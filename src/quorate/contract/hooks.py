@@ -87,6 +87,10 @@ class Hooks:
     record_changes: Callable[[dict[Path, bytes]], None] | None
     """From now on, put each changed leaf into this dictionary. That saves searching the tree at a checkpoint."""
 
+    forget_clients: Callable[[], None] | None
+    """End all that is held or reserved for clients. A restore calls it for a private copy, which the old clients cannot
+    reach, and whose clock ends nothing."""
+
     class_sources: Callable[[], Mapping[str, bytes]] | None
     """The archived files of the class versions, by name, for backups (BACKUP-5)."""
 

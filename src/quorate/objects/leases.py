@@ -7,13 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, Final
 
 from quorate import features, lease_grace
 from quorate.objects import timers
 from quorate.objects.lock_queues import Queued, row_of
 from quorate.objects.rows import Rows, encode
 from quorate.objects.surroundings import call_at, cancel_call, current_surroundings, now
+
+ABANDONED: Final = b"\0abandoned tokens"
+"""Key of the token up to which leases belong to clients of another cluster. Only a private copy has this row."""
 
 
 def call_at_expiry(until: datetime, method: Callable[..., None], *arguments: Any, alias: bytes = b"") -> int:
@@ -30,6 +33,17 @@ def has_grace(timer: int) -> bool:
     """Whether the lease of this timer is in a grace period."""
     stored = _rows_and_time()
     return stored is not None and timers.has_grace(*stored, timer)
+
+
+def is_abandoned(token: int) -> bool:
+    """Whether the holder of a lease cannot reach this cluster, so that the lease keeps nobody out."""
+    stored = _rows_and_time()
+    return stored is not None and 0 < token <= (stored[0].get(ABANDONED) or 0)
+
+
+def is_running(token: int, until: datetime, timer: int) -> bool:
+    """Whether a lease still keeps others out."""
+    return (now() < until or has_grace(timer)) and not is_abandoned(token)
 
 
 def permit_timer(semaphore: Queued, token: int) -> int:

@@ -50,6 +50,11 @@ def has_queue(kind: Kind, state_format: int) -> bool:
     return state_format >= features.FAIR_LOCKS and issubclass(kind.cls, Queued)
 
 
+def is_queue_key(key: bytes) -> bool:
+    """Whether a row is a lock's queue, and not an entry of a container whose key ends like one."""
+    return key.endswith(QUEUE) and not key.startswith(b"\0")
+
+
 def is_ticket(value: object) -> bool:
     """Whether a client's value can identify a waiter."""
     return type(value) is int and value.bit_length() <= TICKET_BITS

@@ -128,6 +128,13 @@ def expire(tx: Transaction, time: int) -> None:
     _store(tx, terms, time + schedule.PAUSE)
 
 
+def end_all(tx: Transaction) -> None:
+    """End every lease, and release all its claims at once."""
+    _store(tx, {lease: _Term(term.client, None) for lease, term in _TERMS.get(tx).items()}, schedule.AT_ONCE)
+    while _TERMS.get(tx):
+        expire(tx, schedule.AT_ONCE)
+
+
 def time_set_back(tx: Transaction, microseconds: int) -> None:
     """Shift lease expiry times when the agreed time is set back."""
     terms = _TERMS.get(tx).items()

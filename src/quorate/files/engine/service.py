@@ -185,6 +185,12 @@ class FileService(StoreService):
             schedule.plan(tx, chore, max(deadline - microseconds, schedule.AT_ONCE))
         tx.commit()
 
+    def forget_clients(self) -> None:
+        """End all leases, and with them the delegations, locks and holds."""
+        tx = Transaction(self.store)
+        leases.end_all(tx)
+        tx.commit()
+
     def _answer(self, call: Call, context: Context, *, can_wait: bool) -> bytes:
         tx = Transaction(self.store, is_disk_full=context.is_disk_full)
         run = Execution(tx, context, call, self.authority, can_wait=can_wait)

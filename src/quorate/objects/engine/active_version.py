@@ -20,6 +20,7 @@ from quorate.objects.code.versions import Versions
 from quorate.objects.evolution.losses import losses_of_upgrade
 from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
 from quorate.objects.format_2.classes import OF_SERVICE
+from quorate.objects.leases import ABANDONED
 from quorate.objects.rows import ChangedRows
 from quorate.objects.served import Served
 from quorate.state import Table
@@ -108,7 +109,8 @@ class ActiveVersion:
     def _version_of_format_2(self) -> str | None:
         """Return the active code version if objects were stored before the class catalogue existed (state format 2), or
         else None. A recorded version alone does not show that, as a restore records one even in an empty state."""
-        has_stored = len(self.table) > sum(key in self.table for key in (VERSION_KEY, TOKEN_FLOOR_KEY, timers.OFFSET))
+        no_objects = VERSION_KEY, TOKEN_FLOOR_KEY, timers.OFFSET, ABANDONED
+        has_stored = len(self.table) > sum(key in self.table for key in no_objects)
         return self.table.get(VERSION_KEY) if has_stored else None
 
     def forget(self) -> None:

@@ -26,7 +26,7 @@ from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, KeyReused, NotReady, TooManyKeys
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
-from quorate.objects import outcomes, timers
+from quorate.objects import leases, lock_queues, outcomes, timers
 from quorate.objects.calls import (
     WITH_TYPES,
     Call,
@@ -424,6 +424,13 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """Raise the lower bound for fencing tokens to the timestamp *floor*. It is converted to monotonic time, because
         the agreed time may have been set back since an earlier restore."""
         self.table.put(TOKEN_FLOOR_KEY, max(floor + timers.time_offset(self.table), self.token_floor()))
+
+    def forget_clients(self) -> None:
+        """Drop the waiters for locks, and let no lease below the token floor keep anybody out. The fields stay, to
+        show who held what."""
+        for key in self.table.select(lock_queues.is_queue_key):
+            self.table.delete(key)
+        self.table.put(leases.ABANDONED, self.token_floor())
 
     @property
     def version_in_force(self) -> str | None:

@@ -23,6 +23,7 @@ LINES_MAX: Final = 64
 KEYS_MAX: Final = 4096
 """Maximum number of keys with wait queues. Beyond this or `LINES_MAX`, the quickest gateway is served first."""
 _COUNT: Final = b"lines"
+_PREFIX: Final = b"line "
 
 
 class _Notes(msgspec.Struct, array_like=True):
@@ -101,6 +102,11 @@ class Lines:
             notes.since[line] = following
         self._keep(database, key, notes)
 
+    def clear(self) -> None:
+        """Drop all wait queues."""
+        for name in self._table.select(lambda name: name == _COUNT or name.startswith(_PREFIX)):
+            self._table.delete(name)
+
     def _notes(self, database: int, key: bytes) -> _Notes | None:
         row: bytes | None = self._table.get(_key_of(database, key))
         return None if row is None else _decode(row)
@@ -117,4 +123,4 @@ class Lines:
 
 
 def _key_of(database: int, key: bytes) -> bytes:
-    return b"line %d %b" % (database, key)
+    return b"%b%d %b" % (_PREFIX, database, key)

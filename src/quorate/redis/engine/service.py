@@ -244,6 +244,10 @@ class RedisService:
         """Adjust for a clock reset: keys keep their TTL, and pending stream entries their idle time."""
         self._keyspace.time_set_back(microseconds)
 
+    def forget_clients(self) -> None:
+        """Keep no elements for blocked clients. Locks are ordinary keys to Redis, so they stay."""
+        self._keyspace.lines.clear()
+
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """Answer read-only commands or a gateway's query, or return None if the operation must be ordered."""
         if self.compiled is not None and (answer := self.compiled.query(operation, context.prefixes)) is not None:
