@@ -1,15 +1,22 @@
 """For each service, a mistake is found with `history` and undone as docs/operations/history.md says."""
 
 import json
+import os
+import re
 import shlex
+import sqlite3
 import subprocess
 import sys
+from contextlib import closing, contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from support.clusters import create_for_up, eventually, run_quorate
 from support.deadlines import scaled
+from support.files.rig import need_fuse, unmount
+from support.needs import unavailable
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -28,6 +35,26 @@ class Account:
     def close(self) -> None:
         self.balance = 0
 """
+USERS_FOLDERS = """
+mkdir -p photos/ann photos/team; cd photos
+echo dear > ann/diary; echo jpeg > team/pic; echo tool > team/tool; mkfifo ann/pipe
+ln team/pic team/best; ln ann/diary ../outside; ln -s ../team/pic ann/favourite
+echo end | dd of=team/sparse bs=1M seek=3 status=none
+chown -hR 1001:1001 ann; chown -R 1002:77 team; chmod 700 ann; chmod 2775 team; chmod 4755 team/tool
+"""
+GUIDE = Path(__file__).parents[2] / "docs/operations/history.md"
+
+
+def described(top):
+    """All that programs can see of each name, but inode numbers and ctimes. `first` tells which names are one file."""
+    found, first = {}, {}
+    for path in sorted(top.rglob("*")):
+        name, one = path.relative_to(top), path.lstat()
+        data = os.readlink(path) if path.is_symlink() else path.is_file() and (path.read_bytes(), one.st_blocks)
+        xattrs = {key: os.getxattr(path, key) for key in os.listxattr(path, follow_symlinks=False)}
+        links, times = (one.st_nlink, first.setdefault(one.st_ino, name)), (one.st_atime_ns, one.st_mtime_ns)
+        found[name] = one.st_mode, one.st_uid, one.st_gid, links, times, xattrs, data
+    return found
 
 
 def quorate(command):
@@ -100,10 +127,44 @@ def test_a_removed_tree_is_copied_back(begin, helpers):
     quorate("files rm shop /photos -r")
     start_copy_before("Unlink", helpers)
     assert "Unlink default:/photos/cat.jpg" in found("Unlink")[0]["operation"]
-    quorate("files get past /photos rescued")
-    quorate("files put shop rescued /photos")
+    quorate("files copy past shop /photos")
     quorate("files get shop /photos/cat.jpg cat.jpg")
     assert Path("cat.jpg").read_bytes() == content
+
+
+@contextmanager
+def mounted(cluster, folder, helpers):
+    helpers.quorate_in_background("mount", f"{cluster}/client", folder)
+    try:
+        eventually(Path(folder).is_mount, "the mount", 60)
+        yield Path(folder)
+    finally:
+        unmount(Path(folder), is_lazy=True)
+
+
+def test_the_folders_of_several_users_and_a_database_in_use_come_back_as_they_were(begin, helpers):
+    need_fuse(Path("probe"))
+    if os.geteuid():
+        unavailable("only root can give files to other users", "run the tests as root")
+    begin("files")
+    with mounted("shop", "live", helpers) as live:
+        subprocess.run(["sh", "-ec", USERS_FOLDERS], cwd=live, check=True)
+        os.setxattr(live / "photos/team/pic", "user.rating", b"5")
+        os.setxattr(live / "photos/ann", "trusted.note", b"private")
+        with closing(sqlite3.connect(live / "photos/index.db")) as database:
+            database.executescript("create table t(a); insert into t values (1), (2), (3)")
+            before, since = described(live), datetime.now(UTC).isoformat()
+            with closing(database.execute("select * from t")):  # it holds a lock
+                subprocess.run(["rm", "-r", live / "photos"], check=True)
+        start_copy_before(f"'unlink default:/photos/' --since {since}", helpers)
+        with mounted("past", "old", helpers) as old:
+            assert described(old) == before
+        row = re.search(r"(?m)^\| files \|.*", GUIDE.read_text())[0]
+        for command in re.findall(r"`quorate ([^`]+)`", row):
+            quorate(command)
+        eventually(lambda: (live / "outside").stat().st_nlink == 2, "attributes that the kernel keeps for a second")
+        assert described(live) == before
+    quorate("files rm past /photos/index.db")
 
 
 def test_a_call_is_undone_and_debugged_across_an_upgrade(begin, helpers):

@@ -140,7 +140,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.mount_points": {"errors"},
     "files.fuse": {"client", "errors", "files.calling", "files.client", "files.mount_points", "files.protocol"},
     "files.nfs": {"errors", "files.client", "files.mount_points", "files.protocol", "gateways"},
-    "files.paths": {"client", "errors", "files.calling", "files.client", "files.protocol", "services"},
+    "files.paths": {"client", "errors", "files.calling", "files.client", "files.protocol", "services", "store"},
     "files.fsspec": {
         *("client", "errors", "files.client", "files.fsspec_files", "files.fsspec_mapper", "files.paths"),
         "files.fsspec_names",

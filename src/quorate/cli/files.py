@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict
 from datetime import UTC, datetime
-from functools import wraps
+from functools import partial, wraps
 from pathlib import Path
 from stat import S_IFDIR, S_IFLNK, S_IFMT, S_IFREG, S_IMODE, filemode
 from time import monotonic
@@ -35,10 +35,11 @@ from quorate.client.aio import CONNECT_SECONDS
 from quorate.errors import ConfigurationError
 from quorate.files.client import refusal
 from quorate.files.paths.connection import CALL_SECONDS, Connection
-from quorate.files.paths.copying import NO_ROOM, Copy, plan
+from quorate.files.paths.copying import NO_ROOM, Copy, P, Task, plan
+from quorate.files.paths.exact import ExactCopy
 from quorate.files.paths.local import Local, names_descriptor
-from quorate.files.paths.places import Place
 from quorate.files.paths.remote import Remote, Volume
+from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.operations import DEFAULT_VOLUME
 from quorate.wording import counted, printable
 
@@ -65,7 +66,7 @@ class _Name(click.ParamType):  # type: ignore[type-arg]
 def files() -> None:
     """List, copy and remove the cluster's files, without a mount.
 
-    Each command takes DIRECTORY first: the folder of a cluster of the service `files`, or a client's. Paths in the
+    All but `copy` take DIRECTORY first: the folder of a cluster of the service `files`, or a client's. Paths in the
     cluster begin at the root of the volume.
 
     \b
@@ -77,38 +78,56 @@ def files() -> None:
     """
 
 
+def _common_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Decorator that adds the options of all commands."""
+    for option in (
+        passphrase_option,
+        click.option("--json", "as_json", is_flag=True, help="Print the result as JSON."),
+        click.option(
+            "--wait",
+            "patience",
+            default=CONNECT_SECONDS,
+            show_default=True,
+            type=Seconds(),
+            help="Seconds to wait for the cluster at startup.",
+        ),
+        click.option(
+            "--timeout",
+            default=CALL_SECONDS,
+            show_default=True,
+            type=Seconds(),
+            help="Seconds that each call to the cluster may take.",
+        ),
+        click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to use."),
+    ):
+        command = option(command)
+    return command
+
+
+@contextmanager
+def _opened(
+    directory: Path, volume: str, patience: float, timeout: float, caller: Caller | None = None
+) -> Iterator[Volume]:
+    """Connect to a volume. An OSError about a path in the block means that an argument is wrong."""
+    load_requester(directory, ask_passphrase)
+    try:
+        with signals_as_ctrl_c(), Connection(directory, patience, timeout, caller) as connection:
+            yield Volume(connection, os.fsencode(volume))
+    except OSError as error:
+        if error.filename is None:  # an error writing the output
+            raise
+        raise ConfigurationError(_explained(error)) from None
+
+
 def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
-    """Decorator that adds the common options, connects, and passes the volume as the first argument."""
+    """Decorator that adds DIRECTORY and the common options, connects, and passes the volume as the first argument."""
 
     @directory_argument
-    @click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to use.")
-    @click.option(
-        "--timeout",
-        default=CALL_SECONDS,
-        show_default=True,
-        type=Seconds(),
-        help="Seconds that each call to the cluster may take.",
-    )
-    @click.option(
-        "--wait",
-        "patience",
-        default=CONNECT_SECONDS,
-        show_default=True,
-        type=Seconds(),
-        help="Seconds to wait for the cluster at startup.",
-    )
-    @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
-    @passphrase_option
+    @_common_options
     @wraps(command)
     def connected(directory: Path, volume: str, timeout: float, patience: float, **arguments: Any) -> None:
-        load_requester(directory, ask_passphrase)
-        try:
-            with signals_as_ctrl_c(), Connection(directory, patience, timeout) as connection:
-                command(Volume(connection, os.fsencode(volume)), **arguments)
-        except OSError as error:
-            if error.filename is None:  # an error writing the output
-                raise
-            raise ConfigurationError(_explained(error)) from None
+        with _opened(directory, volume, patience, timeout) as opened:
+            command(opened, **arguments)
 
     return connected
 
@@ -158,7 +177,7 @@ def get(volume: Volume, remote: tuple[bytes, ...], local: bytes, as_json: bool) 
         raise refusal(errno.EEXIST, local, _DANGLING)
     if names_descriptor(local) and not os.path.isdir(local):
         raise refusal(errno.EINVAL, local, "A copy cannot replace an open descriptor: name a file, or use a mount")
-    _copy([volume.locate(path) for path in remote], target, as_json)
+    _copy(Copy(), plan([volume.locate(path) for path in remote], target), as_json)
 
 
 @files.command(cls=ClusterCommand)
@@ -179,7 +198,35 @@ def put(volume: Volume, local: tuple[bytes, ...], remote: bytes, as_json: bool) 
     target = volume.locate(remote)
     if target.file is None and volume.locate(remote.rstrip(b"/"), follow=False).is_link:
         raise refusal(errno.EEXIST, remote, _DANGLING)
-    _copy([Local.locate(path) for path in local], target, as_json)
+    _copy(Copy(), plan([Local.locate(path) for path in local], target), as_json)
+
+
+@files.command("copy")
+@click.argument("source", metavar="FROM", type=click.Path(path_type=Path))
+@click.argument("target", metavar="TO", type=click.Path(path_type=Path))
+@click.argument("path", type=_Name())
+@_common_options
+@click.option("--to-volume", metavar="NAME", help="The volume of TO, if it differs from --volume.")
+@click.option("--overwrite", "overwrites", is_flag=True, help="Also replace files that are newer at TO.")
+def copy_exactly(
+    source: Path, target: Path, path: bytes, volume: str, to_volume: str | None, overwrites: bool, **options: Any
+) -> None:
+    """Copy a file or tree exactly, to the same PATH in another cluster or volume.
+
+    FROM and TO are the folders of clusters or clients. The copy acts as root in both volumes, and keeps owners, modes,
+    times, links, extended attributes and holes. It removes nothing, and skips what is already right, so run it again
+    after an interruption.
+
+    \b
+    Example:  quorate files copy past shop /photos
+              quorate files copy shop shop / --to-volume archive
+
+    Exit codes: 0 all is there; 1 something is not, or a newer version was kept; 2 an option, a folder or PATH is wrong.
+    """
+    opened = partial(_opened, patience=options["patience"], timeout=options["timeout"], caller=Caller(uid=0))
+    with opened(source, volume) as original, opened(target, to_volume or volume) as destination:
+        copy = ExactCopy(original, destination, path, overwrites=overwrites)
+        _copy(copy, [copy.task], options["as_json"])
 
 
 @files.command(cls=ClusterCommand)
@@ -248,13 +295,12 @@ def df(volume: Volume, uid: int | None, as_json: bool) -> None:
     print_table(["", "used", "free", "limit"], cells, frozenset({"used", "free", "limit"}))
 
 
-def _copy(sources: list[Place], target: Place, as_json: bool) -> None:
-    tasks, copy, start = plan(sources, target), Copy(), monotonic()
-    tally, stop = copy.tally, None
+def _copy(copy: Copy[P], tasks: list[Task[P]], as_json: bool) -> None:
+    tally, start, stop = copy.tally, monotonic(), None
 
     def progress() -> str:
-        rate = int(copy.bytes_moved / max(monotonic() - start, 0.1))
-        return f"copying: {counted(tally.files, 'file')} done, {decimal(copy.bytes_moved)}, {decimal(rate)}/s"
+        done, rate = tally.files + tally.unchanged, int(copy.bytes_moved / max(monotonic() - start, 0.1))
+        return f"copying: {counted(done, 'file')} done, {decimal(copy.bytes_moved)}, {decimal(rate)}/s"
 
     with _working(progress, as_json) as report:
         try:
@@ -268,7 +314,15 @@ def _copy(sources: list[Place], target: Place, as_json: bool) -> None:
     else:
         directories = "1 directory" if tally.directories == 1 else f"{tally.directories:,} directories"
         others = f"{directories} and {counted(tally.links, 'link')}"
-        say(f"copied {counted(tally.files, 'file')} ({decimal(tally.bytes)}), {others}")
+        unchanged = f"; {tally.unchanged:,} already there" if tally.unchanged else ""
+        say(f"copied {counted(tally.files, 'file')} ({decimal(tally.bytes)}), {others}{unchanged}")
+    if tally.dropped:
+        losses = (
+            f"{loss.replace('_', ' ')} of {counted(count, 'path')}" for loss, count in sorted(tally.dropped.items())
+        )
+        click.echo(
+            f"not kept: {', '.join(losses)}; `quorate files copy` keeps them, as does `cp -a` on a mount", err=True
+        )
     if tally.failures:
         raise Failure(stop or f"{counted(tally.failures, 'path')} could not be copied")
 

@@ -185,6 +185,13 @@ def umask() -> int:
     return present
 
 
+def xattr_names(directory: int, name: bytes) -> list[str]:
+    """List the extended attributes of *name* in an open directory, without following a link. Linux only."""
+    with suppress(OSError, AttributeError):
+        return os.listxattr(b"/proc/self/fd/%d/%b" % (directory, name), follow_symlinks=False)
+    return []
+
+
 def limit_memory_growth(size: int) -> None:
     """Allow this process to allocate at most *size* more bytes. Linux only; elsewhere this does nothing."""
     if used := _status(Path("/proc/self")).get("VmData"):

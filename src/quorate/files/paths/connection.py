@@ -17,6 +17,7 @@ from quorate.client.waiting import ClientLimits
 from quorate.errors import PermissionDenied, RequestFailed
 from quorate.files.calling import CALLS_MAX, Calls, Steps
 from quorate.files.client import AsyncFiles, R, refusal, this_process
+from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
 from quorate.files.protocol.operations import Operation
 from quorate.services.registry import FILES, need_service
@@ -28,11 +29,15 @@ _UNORDERED_READ_BYTES: Final = 128 << 10
 
 
 class Connection(Client):
-    """A blocking client of the file service. Like any `Client`, it is thread-safe and survives a fork."""
+    """A blocking client of the file service. Like any `Client`, it is thread-safe and survives a fork.
 
-    def __init__(self, folder: str | os.PathLike[str], wait_seconds: float, timeout: float | None) -> None:
+    Calls run as *caller*, by default the user of this process."""
+
+    def __init__(
+        self, folder: str | os.PathLike[str], wait_seconds: float, timeout: float | None, caller: Caller | None = None
+    ) -> None:
         super().__init__(folder, ClientLimits().sessions, wait_seconds=0)
-        self._timeout = timeout
+        self._timeout, self._caller = timeout, caller
         self._calls: dict[AsyncClient, Calls] = {}
         """Call runners by client: a forked process has its own client."""
         configuration = self._thread.connected.result().configuration
@@ -47,12 +52,12 @@ class Connection(Client):
             raise
 
     def start(self, operation: Operation[R], after: Steps = ()) -> Job[R]:
-        """Start a call as this process's user. Its result raises OSError if the service refuses it.
+        """Start a call. Its result raises OSError if the service refuses it.
 
         Cluster failures remain `RequestFailed`. A tree walk would treat an OSError as affecting one file, and silently
         skip the rest.
         """
-        caller = this_process()
+        caller = self._caller or this_process()
 
         async def call(client: AsyncClient) -> R:
             if client not in self._calls:

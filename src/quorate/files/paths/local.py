@@ -23,6 +23,8 @@ from quorate.host import system
 
 _BLOCK_BYTES: Final = 1 << 20
 _LINKS_MAX: Final = 40
+_LABEL: Final = "security.selinux"
+"""An extended attribute that the system gives to every file, and that no copy should take along."""
 _TO_SEARCH: Final = getattr(os, "O_PATH", os.O_RDONLY)
 
 
@@ -33,6 +35,9 @@ class Stat(NamedTuple):
     size: int
     atime: int
     mtime: int
+    uid: int = 0
+    gid: int = 0
+    links: int = 1
 
 
 class _Directory:
@@ -60,7 +65,8 @@ class Local:
         self.file: Status | None = None
         with about(path), suppress(FileNotFoundError):
             found = os.lstat(name, dir_fd=self._at)
-            self.file = Stat(found.st_mode, found.st_size, found.st_atime_ns, found.st_mtime_ns)
+            times = found.st_atime_ns, found.st_mtime_ns
+            self.file = Stat(found.st_mode, found.st_size, *times, found.st_uid, found.st_gid, found.st_nlink)
 
     @classmethod
     def locate(cls, path: bytes) -> Self:
@@ -99,6 +105,9 @@ class Local:
     def link_target(self) -> bytes:
         with about(self.path):
             return os.readlink(self.name, dir_fd=self._at)
+
+    def has_xattrs(self) -> bool:
+        return any(name != _LABEL for name in system.xattr_names(self._at, self.name))
 
     def make_directory(self) -> Self:
         with about(self.path):

@@ -12,12 +12,14 @@ from stat import S_IMODE, S_IRWXU, S_ISDIR, S_ISLNK, S_ISREG
 from typing import Final, Self
 
 from quorate.errors import ConfigurationError
+from quorate.files.calling import Steps
 from quorate.files.client import refusal, this_process
 from quorate.files.paths import streams
 from quorate.files.paths.connection import Connection, about
 from quorate.files.paths.places import Status, Visit, copied_mode, descend
 from quorate.files.protocol import operations as op
-from quorate.files.protocol.limits import STEPS_MAX
+from quorate.files.protocol.calls import AnyOperation
+from quorate.files.protocol.limits import STEPS_MAX, UNIT_BYTES
 from quorate.files.protocol.operations import FOUND
 from quorate.files.protocol.results import Attributes, Space
 from quorate.host import system
@@ -36,18 +38,18 @@ class Volume:
     def __init__(self, connection: Connection, name: bytes) -> None:
         self.connection: Final = connection
         try:
-            self._root = connection.run(op.GetRoot(name)).inode
+            self.root: Final = connection.run(op.GetRoot(name)).inode
         except OSError:
             others = b", ".join(connection.run(op.ListVolumes()).names).decode() or "none"
             raise ConfigurationError(f"this client has no volume {os.fsdecode(name)!r}; it can use: {others}") from None
 
     def space(self, uid: int | None = None) -> Space:
         """Return the usage and limits of the volume, or of the user *uid*."""
-        return self.connection.run(op.GetSpace(self._root, uid))
+        return self.connection.run(op.GetSpace(self.root, uid))
 
     def locate(self, path: bytes, *, follow: bool = True) -> Remote:
         """Resolve *path*. Only its last component may be missing, and *follow* applies to a link there."""
-        directory, left, links = self._root, _names_of(path), 0
+        directory, left, links = self.root, _names_of(path), 0
         needs_directory = path.endswith(b"/")
         with about(path):
             while True:
@@ -56,7 +58,7 @@ class Volume:
                     if (links := links + 1) > _LINKS_MAX:
                         raise refusal(errno.ELOOP)
                     target = place.link_target()
-                    directory = self._root if target.startswith(b"/") else place.directory
+                    directory = self.root if target.startswith(b"/") else place.directory
                     needs_directory |= not left and target.endswith(b"/")
                     left = _names_of(target) + left
                 elif left:
@@ -177,6 +179,8 @@ class Remote:
             return replace(self, file=_find(self.connection, self.directory, self.name))
 
     def child(self, name: bytes) -> Self:
+        if self.is_directory and not self.existing.size:  # saves a query for each file of a new tree
+            return self._child(name, None)
         with about(posixpath.join(self.path, name)):
             return self._child(name, _find(self.connection, self.existing.inode, name))
 
@@ -204,6 +208,15 @@ class Remote:
     def link_target(self) -> bytes:
         with about(self.path):
             return self.connection.run(op.ReadLink(self.existing.inode)).data
+
+    def xattr_names(self) -> list[bytes]:
+        """The names of the extended attributes that the user may see."""
+        with about(self.path):
+            return self.connection.run(op.ListXattrs(self.existing.inode)).names if self.existing.used else []
+
+    def has_xattrs(self) -> bool:
+        file = self.existing  # they count as used space, so most files need no query
+        return file.used != file.size + -file.size % UNIT_BYTES and bool(self.xattr_names())
 
     def make_new_directory(self, mode: int) -> Self:
         """Create a directory at this path, and return the updated entry. Raises FileExistsError if the name is
@@ -233,6 +246,14 @@ class Remote:
         with about(self.path):
             steps = (op.MakeSymlink(self.directory, name, target), _stamp(like, None))
             self.connection.run(op.Rename(self.directory, name, self.directory, self.name), steps)
+
+    def steps_to_make(self, data: bytes, like: Status) -> Steps:
+        """Return steps that do what `make_file` or `make_link` does. They fail if the name was taken or freed since."""
+        steps: list[AnyOperation] = [] if self.file is None else [self.removal]
+        if S_ISLNK(like.mode):
+            return [*steps, op.MakeSymlink(self.directory, self.name, data), _stamp(like, None)]
+        steps.append(op.Create(self.directory, self.name, 0o600, is_exclusive=True))
+        return [*steps, op.Write(FOUND, 0, data), _stamp(like, copied_mode(like))]
 
     def make_new_link(self, target: bytes) -> None:
         """Create a symbolic link to *target* at this path. Raises FileExistsError if the name is taken."""
@@ -277,7 +298,7 @@ class Remote:
     def remove(self) -> None:
         """Remove a file, a link or an empty directory."""
         with about(self.path):
-            self.connection.run(self._removal)
+            self.connection.run(self.removal)
 
     def need_removable(self) -> None:
         """Raise OSError for a missing file, the root, or a path ending in `.` or `..`, as `rm` does."""
@@ -303,7 +324,7 @@ class Remote:
 
     def _remove_all(self, places: list[Remote], removed: Callable[[int], None]) -> None:
         """Remove *places* in one call. If that fails, remove them singly, so that the error names the right path."""
-        *steps, last = (place._removal for place in places)
+        *steps, last = (place.removal for place in places)
         try:
             self.connection.run(last, steps)
         except OSError:
@@ -314,7 +335,8 @@ class Remote:
             removed(len(places))
 
     @property
-    def _removal(self) -> op.RemoveDirectory | op.Unlink:
+    def removal(self) -> op.RemoveDirectory | op.Unlink:
+        """The operation that removes this entry."""
         return (op.RemoveDirectory if self.is_directory else op.Unlink)(self.directory, self.name)
 
     def _child(self, name: bytes, file: Attributes | None) -> Self:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 import secrets
 from collections import deque
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Generator, Iterator
+from contextlib import closing, contextmanager, suppress
+from hashlib import sha256
 from itertools import islice
 from typing import Final
 
@@ -14,31 +15,37 @@ from msgspec.structs import replace
 
 from quorate.client.client_thread import Job
 from quorate.errors import RequestFailed
+from quorate.files.client import R
 from quorate.files.paths.connection import Connection, result_of
+from quorate.files.protocol.limits import TRANSFER_BYTES_MAX, UNIT_BYTES
 from quorate.files.protocol.operations import (
     FOUND,
     Create,
+    GetDigests,
     Opened,
     Operation,
     Read,
+    ReadBlocks,
     Rename,
     RenameFlag,
     SetAttributes,
     Unlink,
     Write,
 )
-from quorate.files.protocol.results import Data, Result, Written
+from quorate.files.protocol.results import Attributes, Result, Written
+from quorate.store import Store
 
 _READS_MAX: Final = 16
-_WRITES_MAX: Final = 4
+WRITES_MAX: Final = 4
 TIDYING_SECONDS: Final = 5
 """Timeout for cleaning up after a failure."""
 _DRAFT_NAME: Final = re.compile(rb"\.quorate-[0-9a-f]{16}\.part")
 
 
-def draft_name() -> bytes:
-    """Return a random temporary name for an incomplete file."""
-    return b".quorate-%s.part" % secrets.token_hex(8).encode()
+def draft_name(final_name: bytes | None = None) -> bytes:
+    """Return a temporary name for an incomplete file: a random one, or always the same for a *final_name*."""
+    digits = secrets.token_hex(8) if final_name is None else sha256(final_name).hexdigest()[:16]
+    return b".quorate-%s.part" % digits.encode()
 
 
 def is_draft_name(name: bytes) -> bool:
@@ -51,24 +58,50 @@ def is_hole(block: bytes) -> bool:
     return block == bytes(len(block))
 
 
+def pipelined(jobs: Iterator[Job[R]], most: int = _READS_MAX) -> Generator[R, None, None]:
+    """Yield the results of *jobs* in order, with up to *most* in flight. Each starts when it is taken from *jobs*."""
+    running: deque[Job[R]] = deque()
+    try:
+        while True:
+            running.extend(islice(jobs, most - len(running)))
+            if not running:
+                return
+            yield result_of(running[0])
+            running.popleft()
+    finally:
+        for job in running:
+            job.cancel()
+
+
 def read(connection: Connection, inode: int, start: int, end: int) -> Iterator[bytes]:
     """Yield a range's blocks in order, stopping at end of file."""
     step = connection.read_bytes
     reads = (Read(inode, offset, min(step, end - offset)) for offset in range(start, end, step))
-    jobs: deque[Job[Data]] = deque()
-    try:
-        while True:
-            jobs.extend(map(connection.start, islice(reads, _READS_MAX - len(jobs))))
-            if not jobs:
+    with closing(pipelined(map(connection.start, reads))) as results:
+        for result in results:
+            yield result.data
+            if len(result.data) < step:
                 return
-            block = result_of(jobs[0]).data
-            yield block
-            if len(block) < step:
-                return
-            jobs.popleft()
-    finally:
-        for job in jobs:
-            job.cancel()
+
+
+def stored_blocks(connection: Connection, file: Attributes) -> Iterator[tuple[int, bytes]]:
+    """Yield the blocks of a file as the service stores them, with their offsets. Holes are not read."""
+    starts, unread = range(0, file.size, TRANSFER_BYTES_MAX), file.used
+    maps = pipelined(connection.start(GetDigests(file.inode, start)) for start in starts)
+    for start, found in zip(starts, maps, strict=True):
+        indexes = [index for index, (number, _) in enumerate(found.blocks, start // Store.BLOCK_BYTES) if number]
+        reads = pipelined(connection.start(ReadBlocks(file.inode, index)) for index in indexes)
+        for index, [block] in zip(indexes, (one.blocks for one in reads), strict=True):
+            yield index * Store.BLOCK_BYTES, block
+            unread -= len(block) + -len(block) % UNIT_BYTES
+        if unread < UNIT_BYTES:  # the rest is a hole
+            return
+
+
+def tidy(connection: Connection, removal: Operation[Result]) -> None:
+    """Try to remove a temporary file after a failure."""
+    with suppress(RequestFailed):
+        connection.start(removal).wait(TIDYING_SECONDS)
 
 
 class Appender:
@@ -176,8 +209,7 @@ class Draft:
             self._jobs.pop().cancel()
         if self._may_exist:
             self._may_exist = False
-            with suppress(RequestFailed):
-                self._connection.start(Unlink(self._create.directory, self._create.name)).wait(TIDYING_SECONDS)
+            tidy(self._connection, Unlink(self._create.directory, self._create.name))
 
     @contextmanager
     def or_discard(self) -> Iterator[None]:
@@ -195,7 +227,7 @@ class Draft:
         block, self._gathered = bytes(self._gathered), bytearray()
         overwrites = bool(block) and self._start < self._sent
         if overwrites or not is_hole(block):
-            self._wait(until=0 if overwrites else _WRITES_MAX - 1)  # calls under way may be executed in any order
+            self._wait(until=0 if overwrites else WRITES_MAX - 1)  # calls under way may be executed in any order
             self._jobs.append(self._connection.start(Write(self._inode, self._start, block, Opened.YES)))
         self._start += len(block)
         self._sent = max(self._sent, self._start)

@@ -1,0 +1,231 @@
+"""`quorate files copy` between the volumes of one replica, and how `put` and `get` pack and drop."""
+
+import json
+import os
+import signal
+import stat
+import subprocess
+import sys
+from contextlib import closing
+from itertools import count
+from random import Random
+
+import pytest
+from click.testing import CliRunner
+
+from quorate import connect_sync
+from quorate.cli.main import cli
+from quorate.files.client import Files
+from quorate.files.paths.connection import Connection
+from quorate.files.protocol import operations as op
+from quorate.files.protocol.calls import Call, Caller
+from quorate.files.protocol.operations import FOUND
+from support.clusters import eventually
+from support.files.rig import SECONDS, Rig
+
+pytestmark = pytest.mark.processes
+
+MIB = 1 << 20
+_numbers = count()
+
+
+class Volume:
+    def __init__(self, files):
+        self.files, self.name = files, f"v{next(_numbers)}"
+        files.run(op.SetVolume(self.name.encode(), 1 << 30, 1000))
+        self.root = files.run(op.GetRoot(self.name.encode())).inode
+
+    def run(self, *steps):
+        return self.files.run(steps[-1], after=steps[:-1])
+
+    def find(self, path):
+        return self.run(op.GetRoot(self.name.encode()), *(op.Lookup(FOUND, name) for name in path.split(b"/"))).file
+
+    def write(self, name, data, **attributes):
+        self.run(op.Create(self.root, name), op.Write(FOUND, 0, data), op.SetAttributes(FOUND, **attributes))
+
+    def described(self, directory=None, path=b"", first=None):
+        """By path: all but inode numbers and ctimes, and of a file's contents the first 3 MiB and the end."""
+        found, first = {}, {} if first is None else first
+        entries = self.run(op.ReadDirectory(directory or self.root, 2, with_attributes=True)).entries
+        for entry in sorted(entries, key=lambda entry: entry.name):
+            file, name, data = entry.file, path + entry.name, None
+            if stat.S_ISDIR(file.mode):
+                found |= self.described(file.inode, name + b"/", first)
+            elif stat.S_ISLNK(file.mode):
+                data = self.run(op.ReadLink(file.inode)).data
+            elif stat.S_ISREG(file.mode):
+                data = [self.run(op.Read(file.inode, at)).data for at in (0, MIB, 2 * MIB, max(0, file.size - MIB))]
+            names = self.run(op.ListXattrs(file.inode)).names
+            xattrs = {one: self.run(op.GetXattr(file.inode, one)).data for one in names}
+            sizes = file.links, first.setdefault(file.inode, name), file.size, file.used, file.device
+            found[name] = file.mode, file.uid, file.gid, file.atime, file.mtime, sizes, xattrs, data
+        return found
+
+
+@pytest.fixture(scope="module")
+def rig(tmp_path_factory):
+    with closing(Rig(tmp_path_factory.mktemp("copy"), replicas=1)) as rig:
+        rig.start_replicas()
+        yield rig
+
+
+@pytest.fixture(scope="module")
+def files(rig):
+    with connect_sync(rig.client, wait_seconds=SECONDS) as client:
+        yield Files(client, Caller(), SECONDS)
+
+
+@pytest.fixture
+def source(files):
+    return Volume(files)
+
+
+@pytest.fixture
+def target(files):
+    return Volume(files)
+
+
+@pytest.fixture
+def words(rig, source, target):
+    return ["files", "copy", str(rig.client), str(rig.client), "--volume", source.name, "--to-volume", target.name]
+
+
+def run(*words, code=0):
+    done = CliRunner().invoke(cli, list(map(str, words)), catch_exceptions=False)
+    assert done.exit_code == code, done.output
+    return done
+
+
+@pytest.fixture
+def calls(monkeypatch):
+    """The calls that change something."""
+    start, made = Connection.start, []
+
+    def noting(connection, operation, after=()):
+        made.extend(call for call in [Call(operation, after=tuple(after))] if not call.only_reads)
+        return start(connection, operation, after)
+
+    monkeypatch.setattr(Connection, "start", noting)
+    return made
+
+
+def test_every_kind_of_file_is_copied_exactly_and_only_once(source, target, words, calls, monkeypatch):
+    tree = source.run(op.MakeDirectory(source.root, b"tree")).file.inode
+    makers = [
+        [op.Create(tree, b"empty\xff")],
+        [op.Create(tree, b"linked"), op.Write(FOUND, 0, b"a"), op.Link(FOUND, source.root, b"link")],
+        [op.Create(tree, b"large"), op.Write(FOUND, 5, Random(0).randbytes(MIB)), op.Allocate(FOUND, 2 * MIB, 9000)],
+        [op.Create(tree, b"sparse"), op.Write(FOUND, 2 * MIB + 9, b"a"), op.SetAttributes(FOUND, size=1 << 50)],
+        [op.MakeSpecial(tree, b"device", stat.S_IFCHR, device=(1, 3))],
+        [op.MakeSpecial(tree, b"fifo", stat.S_IFIFO)],
+        [op.MakeDirectory(tree, b"empty")],
+        [op.Lookup(source.root, b"tree")],
+    ]
+    for number, steps in enumerate(makers):
+        stamp = op.SetAttributes(FOUND, 0o7777 >> number % 3 * 5, 1000 + number, 77, atime=number, mtime=-number)
+        source.run(*steps, op.SetXattr(FOUND, b"trusted.a", b"%d" % number), stamp)
+    source.run(op.MakeSymlink(source.root, b"symlink", b"/nowhere"), op.SetAttributes(FOUND, uid=5, mtime=7))
+    for name in (b"tree", b"link"):  # more than a call takes
+        for first in (0, 10):
+            steps = [op.SetXattr(FOUND, b"user.%d" % one, bytes(one)) for one in range(first, first + 10)]
+            source.run(op.Lookup(source.root, name), *steps)
+    monkeypatch.setattr(os, "geteuid", lambda: 4242)
+
+    tally = json.loads(run(*words, "/", "--json").stdout)
+    assert target.described() == source.described()
+    assert (tally["files"], tally["directories"], tally["links"], tally["dropped"]) == (7, 3, 1, {})
+    calls.clear()
+    assert json.loads(run(*words, "/", "--json").stdout)["unchanged"] == 8
+    assert not calls
+
+
+def test_nothing_newer_is_overwritten_unless_told(source, target, words):
+    target.write(b"older", b"target")
+    target.write(b"future", b"target", mtime=2**62)
+    target.run(op.Link(target.find(b"older").inode, target.root, b"older too"))
+    for name in (b"older", b"older too", b"future", b"newer", b"backdated", b"chmod"):
+        source.write(name, b"source", mtime=2**61)
+    source.run(op.MakeDirectory(source.root, b"folder", 0o700), op.Create(FOUND, b"inside"))
+    target.write(b"newer", b"target", mtime=2**61 + 1)
+    target.write(b"backdated", b"target", mtime=2**61)
+    target.write(b"chmod", b"source", mtime=2**61, mode=0o600)
+    target.write(b"extra", b"target")
+    target.run(op.MakeDirectory(target.root, b"folder"), op.SetXattr(FOUND, b"user.a", b""))
+    source.run(op.Link(source.find(b"older too").inode, source.root, b"third"))
+    before = target.described()
+
+    said = run(*words, "/", code=1).stderr
+    kept = {line.split(":")[0][1:].encode() for line in said.splitlines() if "--overwrite" in line}
+    assert kept == {b"future", b"newer", b"backdated", b"chmod", b"folder"}
+    after, wanted = target.described(), source.described()
+    assert all(after[name] == before[name] for name in kept - {b"folder"})
+    assert after[b"folder"][0] == before[b"folder"][0]
+    assert all(after[name] == wanted[name] for name in wanted.keys() - kept)
+    run(*words, "/", "--overwrite")
+    assert target.described() == wanted | {b"extra": before[b"extra"]}
+
+
+def test_a_path_brings_its_missing_parents_and_nothing_else(source, target, words):
+    source.run(op.MakeDirectory(source.root, b"a", 0o750), op.MakeDirectory(FOUND, b"b"), op.Create(FOUND, b"c"))
+    source.run(op.Create(source.find(b"a").inode, b"other"), op.MakeSymlink(source.root, b"link", b"a"))
+    for wrong in ("/a/missing", "/missing/b", "/link/b", "/a/other/x", ""):
+        run(*words, wrong, code=2)
+    assert not target.described()
+    run(*words, "a/./b/")
+    found, wanted = target.described(), source.described()
+    assert found.keys() == {b"a", b"a/b", b"a/b/c"}
+    assert (found[b"a"][:5], found[b"a/b"]) == (wanted[b"a"][:5], wanted[b"a/b"])
+    target.run(op.MakeDirectory(target.root, b"link"))
+    assert "/link: Is a directory" in run(*words, "/link", "--overwrite", code=1).stderr
+
+
+def test_a_copy_that_was_killed_is_completed(source, target, words):
+    source.run(op.MakeDirectory(source.root, b"tree"), op.Create(FOUND, b"small"), op.Write(FOUND, 0, b"a"))
+    large = source.run(op.Create(source.find(b"tree").inode, b"large")).file.inode
+    source.run(op.Write(large, 0, b"a" * MIB), op.Write(large, 1 << 45, b"a"))  # its hole takes hours
+    with subprocess.Popen([sys.executable, "-m", "quorate", *words, "/tree"]) as process:
+        try:
+            eventually(lambda: any(name.endswith(b".part") for name in target.described()), "the draft", SECONDS)
+        finally:
+            process.send_signal(signal.SIGKILL)
+    source.run(op.SetAttributes(large, size=MIB))
+    run(*words, "/tree")
+    assert target.described() == source.described()
+
+
+def test_a_full_volume_stops_the_copy_without_unfinished_files(source, target, words):
+    source.write(b"large", b"a" * MIB)
+    target.run(op.SetVolume(target.name.encode(), MIB // 2, 9))
+    assert "/large: No space left on device, so the copy has stopped" in run(*words, "/", code=1).stderr
+    assert not target.described()
+
+
+def test_small_files_share_calls_and_fail_alone(rig, source, target, words, calls, tmp_path):
+    for number in range(50):
+        (tmp_path / str(number)).write_text(str(number))
+    put = "files", "put", rig.client, f"{tmp_path}/.", "/", "--volume", source.name
+    assert not run(*put).stderr
+    assert len(calls) == 10
+    calls.clear()
+    run(*words, "/")
+    assert len(calls) == 11  # and the times of the root
+    assert target.described() == source.described()
+
+    source.run(op.Unlink(source.root, b"7"), op.MakeDirectory(source.root, b"7"))
+    assert json.loads(run(*put, "--json", code=1).stdout).items() >= {("files", 49), ("failures", 1)}
+    assert [source.run(op.Read(source.find(b"%d" % number).inode)).data for number in (6, 8)] == [b"6", b"8"]
+
+
+def test_get_and_put_say_what_they_drop(rig, source, tmp_path):
+    source.write(b"plain", b"a", uid=os.geteuid(), gid=os.getegid())
+    source.write(b"odd", b"a", uid=os.geteuid() + 1, mode=0o4755)
+    source.run(op.Lookup(source.root, b"odd"), op.Link(FOUND, source.root, b"b"), op.SetXattr(FOUND, b"user.a", b""))
+    where = rig.client, "--volume", source.name
+    assert not run("files", "get", *where, "/plain", tmp_path).stderr
+    dropped = json.loads(run("files", "get", *where, "/.", tmp_path, "--json").stdout)["dropped"]
+    assert dropped == dict.fromkeys(("owners", "set_id_bits", "hard_links", "extended_attributes"), 2)
+    (tmp_path / "link").hardlink_to(tmp_path / "plain")
+    os.setxattr(tmp_path / "plain", "user.a", b"")
+    said = run("files", "put", *where, tmp_path / "plain", "/new").stderr
+    assert said.startswith("not kept: extended attributes of 1 path, hard links of 1 path; ")
