@@ -23,6 +23,7 @@ from benchmarks.parts import (
     reconfiguration,
     settings,
     sites,
+    small_files,
 )
 from benchmarks.runner import Step
 
@@ -60,7 +61,12 @@ PARTS: Final = {
             [settings.variants, history.history],
         ),
         Part("Gateway", "Redis clients, beside one redis-server.", [gateway.beside_redis, gateway.large_value]),
-        Part("Files", "A FUSE mount.", [files.mounted], [many_files.many_files]),
+        Part(
+            "Files",
+            "A FUSE mount, and trees of small files.",
+            [files.mounted, small_files.put, small_files.git_status],
+            [many_files.many_files],
+        ),
         Part("Heavy clients", "A light writer beside a heavy client.", [fairness.with_redis, fairness.with_classes]),
         Part("Reconfiguration", "Changes of members and settings, and a crash, under load.", [reconfiguration.changes]),
         Part("Receipts", "One increment at a time.", [receipts.receipts]),

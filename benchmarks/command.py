@@ -33,6 +33,11 @@ _STEP_SHARE: Final = 1 / 3
 @click.option("--seconds", type=click.FloatRange(0.1), default=Options.seconds, help="Length of a turn.")
 @click.option("--keys", type=click.IntRange(10_000), default=Options.keys, help="Number of keys of a large state.")
 @click.option("--full/--short", help="Add the workloads that take hours, and repeat the slow ones in every round.")
+@click.option(
+    "--baseline",
+    type=click.Path(exists=True, file_okay=False, resolve_path=True),
+    help="Another checkout, to compare with its `files put` and its mount.",
+)
 @click.option("--minutes", type=click.FloatRange(1), help=f"Time limit.  [default: {_MINUTES} at the default sizes]")
 @click.option("--publish", is_flag=True, help="Write benchmarks/RESULTS.md and the README's table.")
 @click.option(

@@ -17,6 +17,8 @@ class Options:
     seconds: float = 0.7
     keys: int = 1_000_000
     full: bool = False
+    baseline: str | None = None
+    """Another checkout, whose clients of the file service run too."""
 
     @property
     def slow_rounds(self) -> int:

@@ -7,7 +7,7 @@ import os
 import re
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from pathlib import Path
@@ -108,10 +108,11 @@ class Cluster:
         return port
 
     @contextmanager
-    def mount(self) -> Iterator[Path]:
+    def mount(self, environment: Mapping[str, str] | None = None) -> Iterator[Path]:
         """Mount the file service with FUSE."""
         folder = self.processes.folder / "mount"
-        process = self.processes.start("mount", python_module("quorate", "mount", str(self.client), str(folder)))
+        command = python_module("quorate", "mount", str(self.client), str(folder))
+        process = self.processes.start("mount", command, environment)
         try:
             self.processes.wait_until(folder.is_mount, _START_SECONDS, "mounting")
             yield folder
