@@ -166,6 +166,14 @@ def test_nothing_newer_is_overwritten_unless_told(source, target, words):
     assert target.described() == wanted | {b"extra": before[b"extra"]}
 
 
+def test_hard_links_that_only_the_target_has_are_separated(source, target, words):
+    target.run(op.Create(target.root, b"a"), op.Link(FOUND, target.root, b"b"))
+    source.write(b"a", b"1")
+    source.write(b"b", b"2")
+    run(*words, "/")
+    assert target.described() == source.described()
+
+
 def test_a_path_brings_its_missing_parents_and_nothing_else(source, target, words):
     source.run(op.MakeDirectory(source.root, b"a", 0o750), op.MakeDirectory(FOUND, b"b"), op.Create(FOUND, b"c"))
     source.run(op.Create(source.find(b"a").inode, b"other"), op.MakeSymlink(source.root, b"link", b"a"))

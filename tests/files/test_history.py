@@ -51,7 +51,7 @@ def test_each_operation_has_the_path_of_its_moment(shop):
         ("uid 0: Rename default:/pictures default:/undone; Unlink default:/missing", "ENOENT"),
         ("uid 0: SetAttributes default:/link = default:/pictures/ann/diary mode=640", "OK"),
         ("uid 1000: Unlink default:/pictures/ann/diary", "OK"),
-        ("uid 0: Create default:/pictures/ann/diary; Write default:/pictures/ann/diary offset=None 3 bytes", "OK"),
+        ("uid 0: Create default:/pictures/ann/diary; Write default:/pictures/ann/diary appending 3 bytes", "OK"),
         ("uid 1000: Unlink default:/pictures/ann/diary", "OK"),  # only answered again
         ("uid 0: Unlink default:/link", "OK"),
         ("uid 0: Write inode 4 offset=0 4 bytes", "ESTALE"),

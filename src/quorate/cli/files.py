@@ -317,12 +317,9 @@ def _copy(copy: Copy[P], tasks: list[Task[P]], as_json: bool) -> None:
         unchanged = f"; {tally.unchanged:,} already there" if tally.unchanged else ""
         say(f"copied {counted(tally.files, 'file')} ({decimal(tally.bytes)}), {others}{unchanged}")
     if tally.dropped:
-        losses = (
-            f"{loss.replace('_', ' ')} of {counted(count, 'path')}" for loss, count in sorted(tally.dropped.items())
-        )
-        click.echo(
-            f"not kept: {', '.join(losses)}; `quorate files copy` keeps them, as does `cp -a` on a mount", err=True
-        )
+        losses = (f"{loss.replace('_', ' ')} of {counted(count, 'path')}" for loss, count in tally.dropped.items())
+        remedy = "`quorate files copy` keeps them, as does `cp -a` on a mount"
+        click.echo(f"not kept: {', '.join(sorted(losses))}; {remedy}", err=True)
     if tally.failures:
         raise Failure(stop or f"{counted(tally.failures, 'path')} could not be copied")
 

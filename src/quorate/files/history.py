@@ -163,6 +163,8 @@ def _defaults_of(operation: type[AnyOperation]) -> dict[str, object]:
 
 
 def _detail(name: str, value: object) -> str:
+    if (name, value) == ("offset", None):
+        return "appending"
     if isinstance(value, bytes):
         return f"{len(value)} bytes" if name in _CONTENTS else f"{name}={_shown(value)}"
     return f"{name}={value:o}" if name == "mode" else f"{name}={getattr(value, 'name', value)}"

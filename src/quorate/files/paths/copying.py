@@ -174,8 +174,8 @@ class Copy(Generic[P]):
                 return
             with self._or_report():
                 if not self._is_due(source, target := find_target()):
-                    self._count_unchanged()
-                elif (steps := self._as_steps(source, target)) is None:
+                    continue
+                if (steps := self._as_steps(source, target)) is None:
                     self._count(source, self._copy_alone(source, target))
                 else:
                     small.append(_Small(source, target, steps))
@@ -189,9 +189,10 @@ class Copy(Generic[P]):
         try:
             connection.run(last, steps)
         except OSError:
-            for one in pack:
+            for source, target, _ in pack:
                 with self._or_report():
-                    self._count(one.source, self._copy_alone(one.source, one.target))
+                    if self._is_due(source, present := target.found_again()):
+                        self._count(source, self._copy_alone(source, present))
         else:
             for one in pack:
                 self._count(one.source, self._advance(bytes_written(one.steps)))
@@ -212,10 +213,6 @@ class Copy(Generic[P]):
             tally.files += not S_ISDIR(mode) and not S_ISLNK(mode)
             tally.bytes += size
             tally.dropped.update({loss: tally.dropped.get(loss, 0) + 1 for loss in losses})
-
-    def _count_unchanged(self) -> None:
-        with self._lock:
-            self.tally.unchanged += 1
 
     def _wait(self, until: int) -> None:
         while len(self._running) > until:

@@ -89,11 +89,9 @@ class ExactCopy(Copy[Remote]):
         if inode is None:
             if self._is_due(source, target):
                 self._count(source, self._copy_now(source, target))
-            else:
-                self._count_unchanged()
             self._links[source.existing.inode] = target.found_again().existing.inode
         elif target.file is not None and target.file.inode == inode:
-            self._count_unchanged()
+            self._count_unchanged(source)
         else:
             self._need_replaceable(source, target)
             with about(target.path):
@@ -101,19 +99,26 @@ class ExactCopy(Copy[Remote]):
             self._count(source, 0)
 
     def _survivor(self, source: Remote, target: Remote) -> int | None:
-        """Return the inode of *source* if the target still has it unchanged. A restored copy has the same numbers as
-        its original, so this also finds hard links outside the path."""
+        """Return the inode of *source* if the target still has it, with fewer names but otherwise unchanged. A restored
+        copy has the same numbers as its original, so this also finds hard links outside the path."""
         with suppress(OSError):
             file = target.connection.run(op.GetAttributes(source.existing.inode))
-            if file.links and file.volume == self._volume and _are_equal(source, replace(target, file=file)):
+            has_lost_names = file.volume == self._volume and 0 < file.links < source.existing.links
+            if has_lost_names and _are_equal(source, replace(target, file=file)):
                 self._links[file.inode] = file.inode
-        return self._links.get(source.existing.inode)
+                return file.inode
+        return None
 
     def _is_due(self, source: Remote, target: Remote) -> bool:
         if target.file is not None and _are_equal(source, target):
+            self._count_unchanged(source)
             return False
         self._need_replaceable(source, target)
         return True
+
+    def _count_unchanged(self, source: Remote) -> None:
+        with self._lock:
+            self.tally.unchanged += not source.is_directory
 
     def _need_replaceable(self, source: Remote, target: Remote) -> None:
         if (present := target.file) is None:
@@ -124,7 +129,7 @@ class ExactCopy(Copy[Remote]):
         is_changed = present.ctime > source.existing.ctime and present.inode not in self._replaced
         if not self._overwrites and (is_changed or present.mtime > source.existing.mtime):
             raise refusal(errno.EEXIST, target.path, _NEWER)
-        if present.links > 1:
+        if present.links > 1 and not target.is_directory:
             self._replaced.add(present.inode)
 
     def _as_steps(self, source: Remote, target: Remote) -> Steps | None:
@@ -197,9 +202,9 @@ def _attributes(source: Remote, inode: int) -> op.SetAttributes:
 
 def _removal(target: Remote) -> Steps:
     """Return the steps that free the name. They fail if its file has changed since it was judged."""
-    return (
-        [] if target.file is None else [op.SetAttributes(target.file.inode, if_ctime=target.file.ctime), target.removal]
-    )
+    if target.file is None:
+        return []
+    return [op.SetAttributes(target.file.inode, if_ctime=target.file.ctime), target.removal]
 
 
 def _are_equal(one: Remote, other: Remote) -> bool:
