@@ -12,6 +12,7 @@ from quorate.cli.main import cli
 WITHOUT_A_CLUSTER = {"check", "stage", "found", "verify", "sim", "campaign", "explore", "twins", "chaos", "play"}
 WITHOUT_A_CLUSTER |= {"receipt verify", "evidence verify", "history"}  # they take keys, or a fingerprint
 OF_ONE_MEMBER = {"replica", "lab-replica", "recover", "join", "endorse", "member prepare", "client prepare"}
+OF_TWO_CLUSTERS = {"files copy"}
 WITH_OTHER_MODES = {"attack", "lab"}
 
 
@@ -40,7 +41,7 @@ def parse(command, *words):
 def test_every_command_takes_the_argument_the_option_the_variable_and_the_default(commands, monkeypatch):
     Path("named").mkdir()
     Path("named/cluster.toml").touch()
-    for name in commands.keys() - WITHOUT_A_CLUSTER - OF_ONE_MEMBER - WITH_OTHER_MODES:
+    for name in commands.keys() - WITHOUT_A_CLUSTER - OF_ONE_MEMBER - OF_TWO_CLUSTERS - WITH_OTHER_MODES:
         command = commands[name]
         assert isinstance(command, ClusterCommand), name
         assert "[DIRECTORY]" in command.get_usage(click.Context(command)), name
