@@ -36,9 +36,10 @@ def has_grace(timer: int) -> bool:
 
 
 def is_abandoned(token: int) -> bool:
-    """Whether the holder of a lease cannot reach this cluster, so that the lease keeps nobody out."""
-    stored = _rows_and_time()
-    return stored is not None and 0 < token <= (stored[0].get(ABANDONED) or 0)
+    """Whether the holder of a lease cannot reach this cluster, so that the lease keeps nobody out. It does not read the
+    clock, so it can be watched."""
+    rows = _timer_rows()
+    return rows is not None and 0 < token <= (rows.get(ABANDONED) or 0)
 
 
 def is_running(token: int, until: datetime, timer: int) -> bool:
@@ -60,12 +61,16 @@ def move_permit_timer(semaphore: Queued, token: int, until: datetime | None, met
             call_at_expiry(until, method, alias=row.key + encode(int(token)))
 
 
-def _rows_and_time() -> tuple[Rows, int] | None:
-    """Return the timers' row store and the agreed time. None outside a cluster, or in a format without grace
-    periods.
-    """
+def _timer_rows() -> Rows | None:
+    """Return the timers' row store. None outside a cluster, or in a format without grace periods."""
     surroundings = current_surroundings()
     if surroundings is None or surroundings.context.state_format < features.LEASE_GRACE:
         return None
     find = getattr(surroundings.host, "timer_rows", None)
-    return None if find is None else (find(), surroundings.context.time)
+    return None if find is None else find()
+
+
+def _rows_and_time() -> tuple[Rows, int] | None:
+    """Return `_timer_rows` and the agreed time, or None if there are no such rows."""
+    rows, surroundings = _timer_rows(), current_surroundings()
+    return None if rows is None or surroundings is None else (rows, surroundings.context.time)
