@@ -43,6 +43,11 @@ def is_throttled(invoker: object) -> bool:
     return getattr(invoker, "is_throttled", False)
 
 
+def has_long_links(invoker: object) -> bool:
+    """Whether *invoker* says that its requests travel between distant sites."""
+    return getattr(invoker, "has_long_links", False)
+
+
 async def until_changed(invoker: Invoker, operation: bytes, answer: bytes) -> None:
     """Wait until the result of *operation* may differ from *answer*: by notification, or for one polling interval."""
     if isinstance(invoker, Notifier):

@@ -36,4 +36,8 @@ class Weight:
     @property
     def throttled_bytes(self) -> int:
         """The pipeline bytes to send at once, so that they and their results total about `THROTTLED_BYTES`."""
-        return max(1, THROTTLED_BYTES * self._sent // (self._sent + self._received))
+        return self.sent_share_of(THROTTLED_BYTES)
+
+    def sent_share_of(self, total: int) -> int:
+        """Return the size of an operation that, with its result, is likely to have *total* bytes."""
+        return max(1, total * self._sent // (self._sent + self._received)) if self._received else total

@@ -11,20 +11,21 @@ from typing import Final, Protocol, cast
 
 from quorate.address import Address
 from quorate.errors import RequestFailed, RequestTimeout
-from quorate.gateways.ports import Invoker, bulk_of, is_throttled
+from quorate.gateways.ports import Invoker, bulk_of, has_long_links, is_throttled
 from quorate.gateways.weight import Weight
 from quorate.host import system
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import WaitCondition, is_nothing
 from quorate.redis.gateway.blocking_invoker import BlockingInvoker
-from quorate.redis.gateway.connection import OUTPUT_BYTES_MAX, PIPELINE_BYTES_MAX, Connection
-from quorate.redis.gateway.express import PLAIN_ANSWERS, Express
+from quorate.redis.gateway.connection import OUTPUT_BYTES_MAX, Connection
+from quorate.redis.gateway.express import PLAIN_ANSWERS, Express, excludes_heavy_clients
 from quorate.redis.gateway.failures import describe_failure
 from quorate.redis.gateway.giving_back import PopUndoer
 from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.operations import encode_pipeline
 from quorate.redis.gateway.pause import Pause
+from quorate.redis.gateway.pipelines import PIPELINE_BYTES_MAX, long_pipeline_bytes
 from quorate.redis.gateway.presence import acknowledges
 from quorate.redis.gateway.refusals import Refusals
 from quorate.redis.gateway.roster import Roster
@@ -440,8 +441,8 @@ class Client(asyncio.Protocol):
 
     @property
     def _is_heavy(self) -> bool:
-        """Whether this client's traffic is high-volume, and the gateway has other clients or is being throttled."""
-        return self.weight.is_heavy and (self._server.client_count > 1 or is_throttled(self._invoker))
+        """Whether this client's traffic is high-volume, and the fast path is no place for that."""
+        return self.weight.is_heavy and excludes_heavy_clients(self._invoker, self._server.client_count)
 
     @property
     def _invoker(self) -> Invoker:
@@ -451,7 +452,9 @@ class Client(asyncio.Protocol):
     def _pipeline_bytes(self) -> int:
         if self.weight.is_heavy and is_throttled(self._invoker):
             return self.weight.throttled_bytes
-        return PIPELINE_BYTES_MAX
+        if self._connection.buffered_bytes <= PIPELINE_BYTES_MAX or not has_long_links(self.session.user.invoker):
+            return PIPELINE_BYTES_MAX
+        return long_pipeline_bytes(self.weight, self._server.limits)
 
     def _carrier_of(self, operation: bytes) -> Invoker:
         own = self._invoker

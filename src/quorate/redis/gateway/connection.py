@@ -60,6 +60,8 @@ from quorate.redis.gateway.operations import (
     encode_versions,
     encode_waiting,
 )
+from quorate.redis.gateway.pipelines import PIPELINE_BYTES_MAX as PIPELINE_BYTES_MAX
+from quorate.redis.gateway.pipelines import take_pipeline
 from quorate.redis.gateway.reading import first_that_writes, only_reads
 from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.scanner import Command, Scanner, name_of_command, split_arguments, split_commands
@@ -79,11 +81,6 @@ from quorate.redis.gateway.transaction import (
     may_have_large_reply,
 )
 
-PIPELINE_BYTES_MAX: Final = 32 * 1024
-"""Maximum size of the pipelined commands sent as one operation, typically a few hundred.
-
-This keeps one client from delaying others, and an operation's replies below the cluster's `reply_bytes_max`.
-"""
 OUTPUT_BYTES_MAX: Final = 1 << 20
 """Maximum bytes of locally generated replies to buffer before waiting for the client to read them."""
 
@@ -335,7 +332,7 @@ class Connection:
             if self._singly:
                 session.begin_command()
                 return self._start_pipeline(self._singly.popleft())
-            if session.is_plain and (run := scanner.take_run(pipeline_bytes)):
+            if session.is_plain and (run := take_pipeline(scanner, pipeline_bytes)):
                 session.begin_command()
                 return self._start_pipeline(run)
             scanner.is_authenticated = session.is_authenticated

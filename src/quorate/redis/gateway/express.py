@@ -17,14 +17,14 @@ from typing import TYPE_CHECKING, Final, Protocol, runtime_checkable
 
 from quorate import native
 from quorate.errors import RequestFailed
-from quorate.gateways.ports import Invoker, is_throttled
+from quorate.gateways.ports import Invoker, has_long_links, is_throttled
 from quorate.gateways.weight import HEAVY_BYTES, Weight
 from quorate.messages.legacy import RESEND_SUFFIX
 from quorate.redis.engine.catalogue import COMMANDS
-from quorate.redis.gateway.connection import PIPELINE_BYTES_MAX
 from quorate.redis.gateway.forms import SPECIAL_NAMES
 from quorate.redis.gateway.limits import ScanLimits
 from quorate.redis.gateway.operations import encode_pipeline
+from quorate.redis.gateway.pipelines import PIPELINE_BYTES_MAX
 from quorate.redis.gateway.reading import QUERIES
 from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.script_weight import script_weight
@@ -82,6 +82,11 @@ def plain_traffic(
     names = [(name, name in QUERIES) for name in map(str.encode, COMMANDS) if name not in _NOT_PLAIN]
     sizes = (limits.command_bytes, limits.argument_bytes, limits.arguments, PIPELINE_BYTES_MAX)
     return PlainTraffic(names, sizes, on_answer, on_remarkable)
+
+
+def excludes_heavy_clients(invoker: object, client_count: int) -> bool:
+    """Whether heavy clients are left to Python, which gives them a client and a size of pipelines of their own."""
+    return client_count > 1 or is_throttled(invoker) or has_long_links(invoker)
 
 
 class Express:
@@ -154,11 +159,11 @@ class Express:
         del self._traffic  # break the reference cycle through the native object
 
     @property
-    def _has_contention(self) -> bool:
-        return len(self._clients) > 1 or is_throttled(self._invoker)
+    def _excludes_heavy_clients(self) -> bool:
+        return excludes_heavy_clients(self._invoker, len(self._clients))
 
     def _turn(self) -> None:
-        self._traffic.heavy_bytes = HEAVY_BYTES if self._has_contention else None
+        self._traffic.heavy_bytes = HEAVY_BYTES if self._excludes_heavy_clients else None
         submitted, left = self._traffic.turn()
         if submitted:
             self._invoker.submit_all(submitted, self._answer_seconds)
@@ -177,7 +182,7 @@ class Express:
         self._roster.journal.note(session, commands, result)
         self._roster.journal.statistics.native_commands += len(names_of(commands))
         client.weight.note(len(commands), len(result) + script_weight(commands))
-        if client.weight.is_heavy and self._has_contention:
+        if client.weight.is_heavy and self._excludes_heavy_clients:
             client.leave_express()
 
     def _hand_back(self, number: int, result: bytes | None, failure: RequestFailed | None) -> None:

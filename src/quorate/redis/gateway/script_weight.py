@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from quorate.redis.gateway.connection import PIPELINE_BYTES_MAX
+from quorate.redis.gateway.pipelines import LONG_PIPELINE_BYTES_MAX
 from quorate.redis.gateway.tools.rules import SCRIPTS
 
 SCRIPT_BYTES: Final = 2 << 10
@@ -17,4 +17,4 @@ def script_weight(commands: bytes) -> int:
 
     Scripts are found by a regex, without parsing. A false match only makes the gateway send shorter pipelines.
     """
-    return SCRIPT_BYTES * len(_SCRIPT_NAME.findall(commands, 0, PIPELINE_BYTES_MAX))
+    return SCRIPT_BYTES * len(_SCRIPT_NAME.findall(commands, 0, LONG_PIPELINE_BYTES_MAX))

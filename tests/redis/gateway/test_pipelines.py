@@ -1,0 +1,29 @@
+"""The size of a pipeline's operations on long links."""
+
+import pytest
+
+from quorate.gateways.weight import Weight
+from quorate.redis.engine.operation import encode_command
+from quorate.redis.gateway.forms import SPECIAL_NAMES
+from quorate.redis.gateway.limits import GatewayLimits, ScanLimits
+from quorate.redis.gateway.pipelines import LONG_PIPELINE_BYTES_MAX, long_pipeline_bytes, take_pipeline
+from quorate.redis.gateway.scanner import Scanner
+
+
+@pytest.mark.parametrize(("size", "counts"), [(1000, range(250, 260)), (1, range(4096, 6000))])
+def test_bytes_and_commands_are_bounded(size, counts):
+    command, scanner = encode_command([b"SET", b"k", bytes(size)]), Scanner(SPECIAL_NAMES)
+    scanner.feed(command * (2 * LONG_PIPELINE_BYTES_MAX // len(command)))
+    count, rest = divmod(len(take_pipeline(scanner, LONG_PIPELINE_BYTES_MAX)), len(command))
+    assert (count in counts, rest) == (True, 0)
+
+
+@pytest.mark.parametrize(
+    ("received", "are_pieces_known", "kibibytes"),
+    [(100, True, 256), (7 << 15, True, 64), (1 << 24, True, 32), (1, False, 32)],
+)
+def test_large_replies_keep_a_pipeline_short(received, are_pieces_known, kibibytes):
+    weight = Weight()
+    weight.note(1 << 15, received)
+    limits = GatewayLimits(scan=ScanLimits(are_pieces_known=are_pieces_known))
+    assert long_pipeline_bytes(weight, limits) == kibibytes << 10
