@@ -110,4 +110,5 @@ ONCE_LIMIT_BY_OWNER: Final = 6  # with `multi_party`, an organisation's clients 
 MIXED_RANGES: Final = 6  # a range of a SortedMap skips the keys that cannot be compared with its bounds
 SUBCLASS_RULES: Final = 6  # with `multi_party`, no built-in call gets around an override in a ready-made class
 EXACT_SKETCHES: Final = 6  # `*catalogue` describes records without the fields that they have lost
+STEP_DOWN: Final = 6  # a release that knows this format answers STEP-DOWN, whichever format is in use
 DROPPED_FIELDS: Final = 6  # in new versions of classes, results leave out the fields that a record has lost

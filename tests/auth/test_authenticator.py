@@ -46,6 +46,7 @@ from quorate.messages.protocol import (
     Request,
     StatePieces,
     Status,
+    StepDown,
     Stuck,
     ViewChange,
 )
@@ -117,6 +118,7 @@ def test_every_type_has_a_scheme() -> None:
         Attest,
         FetchEvidence,
         Complaint,
+        StepDown,
     }
     assert policy_of(configuration_of(4, MACS))[Request] is Scheme.VECTOR
 

@@ -6,10 +6,13 @@ from random import Random
 
 import pytest
 
+from quorate.config import Settings
 from quorate.core import view_change
+from quorate.core.hand_over import refusal_to_step_down
 from quorate.lab.adversary.registry import make_traitor
 from quorate.lab.adversary.traitor import Conspiracy, Tools
-from quorate.messages.protocol import NewView, Prepare, PrePrepare, Status, ViewChange
+from quorate.messages.access import PermitAction, action_of_move
+from quorate.messages.protocol import NewView, Prepare, PrePrepare, Status, StepDown, StepDownRefusal, ViewChange
 from support.core.client import Client
 from support.core.group import Group
 from support.core.hand_over import is_in_view, step_down
@@ -211,3 +214,24 @@ def test_vc_8_a_traitor_neither_hands_over_nor_times_out(is_traitor: bool) -> No
     group.submit(group.request((b"add 1",), session, 1), 0)
     group.advance(3000)
     assert (group.core(0).view == 0) == is_traitor
+
+
+@pytest.mark.parametrize(
+    ("replica", "client", "view", "multi_party", "permitted", "refusal"),
+    [
+        (0, 0, 3, False, None, None),
+        (0, 1, 3, False, None, StepDownRefusal.NO_ADMINISTRATOR),
+        (1, 0, 3, False, None, StepDownRefusal.OTHER_VIEW),
+        (0, 0, 0, False, None, StepDownRefusal.OTHER_VIEW),
+        (0, 0, 4, False, None, StepDownRefusal.OTHER_VIEW),
+        (0, 0, 3, True, None, StepDownRefusal.NO_PERMIT),
+        (0, 0, 3, True, 2, StepDownRefusal.NO_PERMIT),
+        (0, 0, 3, True, 3, None),
+    ],
+)
+def test_vc_10_who_may_have_the_primary_step_down(replica, client, view, multi_party, permitted, refusal) -> None:
+    group = Group(4, Settings(multi_party=multi_party))
+    core, key = group.core(replica), group.clients[client].client_id
+    if permitted is not None:
+        core.tables.approvals.permit(PermitAction(key, action_of_move(0, permitted, permitted)), group.wall, 1)
+    assert refusal_to_step_down(core, StepDown(key, 1, view)) is refusal

@@ -91,6 +91,7 @@ def test_a_rolling_restart_under_load_loses_nothing(units: Units, helpers: Any) 
 
     document = json.loads(rolled.stdout)
     assert (rolled.returncode, sorted(document["restarted"]), document["stopped_because"]) == (0, [0, 1, 2, 3], None)
+    assert document["primary"] == document["primary_before"] == helpers.status(units.cluster.path)["view"] % 4
     assert numbers == list(range(1, len(numbers) + 1))
     assert units.told.count("READY=1") == 9
     assert "WATCHDOG=1" in units.told

@@ -33,6 +33,7 @@ def answers_of(count: int) -> list[Any]:
     def answer(own: int) -> dict[str, Any]:
         others = [str(other) for other in range(count) if other != own]
         heard = {"silent_seconds": 0.5, "view": 0, "last_executed": 130, "round_trip_seconds": 0.02}
+        heard["ping_seconds"] = 0.02
         return {
             "pid": 100 + own,
             "view": 0,

@@ -33,6 +33,7 @@ from quorate.messages.protocol import (
     Request,
     StatePieces,
     Status,
+    StepDown,
     Stuck,
     ViewChange,
 )
@@ -85,6 +86,7 @@ OF_TYPE: dict[type, st.SearchStrategy[Message]] = {
     Inspect: st.builds(Inspect, digests, naturals),
     Attest: st.builds(Attest, digests, naturals, naturals, naturals),
     FetchEvidence: st.builds(FetchEvidence, digests, naturals, st.text("a1-", min_size=1, max_size=80), st.just(7)),
+    StepDown: st.builds(StepDown, digests, naturals, naturals),
     Complaint: st.builds(Complaint, digests, replicas),
     Inspection: st.builds(Inspection, naturals, texts, replicas),
     FetchState: st.builds(FetchState, naturals, many(paths), replicas),

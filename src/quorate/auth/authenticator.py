@@ -37,6 +37,7 @@ from quorate.messages.protocol import (
     Message,
     Reply,
     Request,
+    StepDown,
     ToClient,
 )
 from quorate.messages.reads import Await, Read
@@ -63,7 +64,7 @@ VERIFIED_MAX: Final = 4096
 
 Check = Callable[[Any, Envelope], bool]
 """Verifies that an envelope comes from the sender named in its message."""
-Question = Inspect | FetchBackup | FetchLog | ForProofs
+Question = Inspect | StepDown | FetchBackup | FetchLog | ForProofs
 """Messages that a client sends to a single replica."""
 
 

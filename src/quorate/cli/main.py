@@ -69,6 +69,7 @@ GROUPS: Final = {
         "status": _Command("quorate.cli.status:status", "Show the health of each replica, and what to do."),
         "doctor": _Command("quorate.cli.doctor:doctor", "Examine links, disks, clocks and backups; pack a bug report."),
         "rolling": _Command("quorate.cli.rolling:rolling", "Restart the replicas one at a time, without downtime."),
+        "primary": _Command("quorate.cli.primary:primary", "Move the primary to another replica."),
         "client": _Command("quorate.cli.client:client", "Access control: add, list and revoke clients."),
         "volume": _Command("quorate.cli.volume:volume", "Manage volumes and quotas; show who holds locks."),
         "member": _Command("quorate.cli.member:member", "Add, remove, replace and move replicas, without downtime."),

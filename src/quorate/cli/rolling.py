@@ -14,6 +14,7 @@ from typing import Final
 import click
 
 from quorate.admin.connecting import NO_WAIT, connect
+from quorate.admin.primary import move_primary
 from quorate.cli.common.directory import (
     ForwardingCommand,
     directory_argument,
@@ -24,7 +25,7 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import AsyncClient
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
-from quorate.errors import ConfigurationError
+from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed
 from quorate.exit_codes import ExitCode
 from quorate.folders.folder import load_client
 from quorate.folders.hosts import is_host
@@ -74,7 +75,7 @@ def rolling(
     arguments, {n} stands for the replica's id, {name} for its name, and {host} for its host. It runs without a shell.
 
     The next replica is restarted only when the last one has really restarted and caught up, and `quorate status`
-    finds the cluster healthy.
+    finds the cluster healthy. At the end the first primary leads again, if DIRECTORY may run `quorate primary` alone.
 
     \b
     Example:  quorate rolling shop -- ssh {host} sudo systemctl restart quorate-replica
@@ -95,12 +96,12 @@ def rolling(
     except KeyboardInterrupt:
         reason = "it was interrupted"
     if as_json:
-        print_json({"restarted": restart.done, "left": left, "stopped_because": reason})
+        print_json({"restarted": restart.done, "left": left, "stopped_because": reason, **restart.primaries})
     elif reason is None:
         say("done: the cluster is healthy")
     else:
         say(f"stopped: {printable(reason)}")
-        if can_resume:
+        if can_resume and left:
             say(f"`quorate doctor` says more. To continue, add before `--`: {' '.join(f'--replica {n}' for n in left)}")
     sys.exit(0 if reason is None else ExitCode.FAILED)
 
@@ -140,6 +141,7 @@ class _Restart:
         self, command: Sequence[str], left: list[int], patience: float, timeout: float, tell: Callable[[str], None]
     ) -> None:
         self.done: list[int] = []
+        self.primaries: dict[str, int | None] = dict.fromkeys(("primary_before", "primary"))
         self._command = command
         self._left = left
         self._patience = patience
@@ -152,8 +154,23 @@ class _Restart:
         async with connect(directory, NO_WAIT) as client:
             self._configuration = configuration.number
             report = await self._until_calm(client, lambda now, _: doubt(now), min(self._patience, _FIRST_SECONDS))
+            first = self.primaries["primary_before"] = report.primary
             while self._left:
                 report = await self._restart(client, next_of(report, self._left))
+            if first is not None and report.primary != first:
+                report = await self._move_back(client, first) or report
+            self.primaries["primary"] = report.primary
+
+    async def _move_back(self, client: AsyncClient, first: int) -> Health | None:
+        """Make *first* the primary again. Return None if this client may not, which does not spoil the restart."""
+        remedy = f"`quorate primary DIR {first}` makes it the primary again"
+        try:
+            return await move_primary(client, first, self._timeout, self._tell)
+        except PermissionDenied:
+            self._tell(f"replica {first} leads no more; with an administrator's folder, {remedy}")
+            return None
+        except RequestFailed as error:
+            raise _RestartAborted(f"all have restarted, but {error}; {remedy}") from None
 
     async def _restart(self, client: AsyncClient, replica_id: int) -> Health:
         words = _words(self._command, client.configuration, replica_id)

@@ -12,8 +12,8 @@ from quorate.auth.authenticator import ClientAuthenticator, Question
 from quorate.client.replicas import Replicas
 from quorate.errors import RequestFailed, RequestRefused, RequestTimeout
 from quorate.messages.batch_report import BatchReport, nonce_for_batch
-from quorate.messages.proofs import FetchEvidence
-from quorate.messages.protocol import Inspect, Inspection
+from quorate.messages.proofs import Complaint, FetchEvidence
+from quorate.messages.protocol import Inspect, Inspection, StepDown
 from quorate.messages.reasons import Code
 from quorate.messages.report import Report, read_report
 
@@ -83,7 +83,16 @@ class Inspections:
         if replica_id in self._replicas.connected:
             self._replicas.send(replica_id, self._authenticator.seal_question(question, replica_id))
 
-    async def fetch(self, replica_id: int, question: Inspect | FetchEvidence) -> bytes:
+    def complain(self, outvoted: set[int]) -> None:
+        """Report outvoted replicas to the cluster, for `quorate doctor`, if the state format supports complaints."""
+        forms = self._authenticator.forms
+        if outvoted and not forms.may_complain and forms.when_costly is not None:
+            forms.when_costly()  # check whether the cluster was upgraded
+        for accused in outvoted if forms.may_complain else ():
+            for replica_id in self._replicas.connected:
+                self.send(replica_id, Complaint(self.client_id, accused))
+
+    async def fetch(self, replica_id: int, question: Inspect | FetchEvidence | StepDown) -> bytes:
         """Wait for the link, send *question*, and return the payload of the INSPECTION reply. No timeout."""
         await self._replicas.until(lambda connected: replica_id in connected)
         if len(self._pending) >= _PENDING_MAX:

@@ -12,9 +12,11 @@ from typing import Final
 from quorate.core import view_change
 from quorate.core.context import Core
 from quorate.core.effects import Effect, Persist
+from quorate.core.quorum import primary_of
 from quorate.core.state import Mode
 from quorate.core.suspicion.unequal_primary import leavers
-from quorate.messages.protocol import Status
+from quorate.messages.access import action_of_move
+from quorate.messages.protocol import Status, StepDown, StepDownRefusal
 from quorate.messages.records import ProposingRecord
 
 TIMEOUTS: Final = 4
@@ -44,9 +46,26 @@ def heard_status(core: Core, message: Status) -> None:
 
 
 def step_down(core: Core) -> None:
-    """VC-9: hand over before shutting down, if this is the primary, so that the backups need not time out."""
+    """VC-9: hand over before shutting down, if this is the primary, so that the backups need not time out. VC-10: do
+    the same for an administrator."""
     if core.is_primary:
-        hand_over(core, "the primary is asked to stop")
+        hand_over(core, "the primary is asked to step down")
+
+
+def refusal_to_step_down(core: Core, message: StepDown) -> StepDownRefusal | None:
+    """VC-10: return why this replica does not hand over for a client, or None if it does.
+
+    With `multi_party` the client needs a permit. That names a view, so it is of no use once that view has begun.
+    """
+    if not core.tables.may_administer(message.client):
+        return StepDownRefusal.NO_ADMINISTRATOR
+    if not (core.is_primary and core.view < message.view < core.view + core.replica_count):
+        return StepDownRefusal.OTHER_VIEW
+    action = action_of_move(core.configuration.number, message.view, primary_of(message.view, core.replica_count))
+    time = max(core.tables.time, core.wall)
+    if core.settings.multi_party and not core.tables.approvals.has_permit(message.client, action, time):
+        return StepDownRefusal.NO_PERMIT
+    return None
 
 
 def after_crash(core: Core) -> bool:

@@ -175,6 +175,11 @@ class PermitAction(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
     """The operation as the service names it, such as `FLUSHDB 0`."""
 
 
+def action_of_move(configuration: int, view: int, primary: int) -> str:
+    """Return the action by which administrators permit the hand-overs up to a view (VC-10)."""
+    return f"make replica {primary} the primary, in view {view} of configuration {configuration}"
+
+
 class RevokeOwner(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=16):
     """Revoke all keys that an organisation has when this takes effect. It needs format 6."""
 

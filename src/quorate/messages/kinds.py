@@ -68,6 +68,7 @@ MESSAGE_KINDS: Final[dict[type, MessageKind]] = {
     reads.Await: MessageKind("AWAIT", _FROM_CLIENT, _VECTOR),
     protocol.Inspect: MessageKind("INSPECT", _FROM_CLIENT, _SINGLE),
     protocol.Inspection: MessageKind("INSPECTION", _TO_CLIENT, _SINGLE),
+    protocol.StepDown: MessageKind("STEP-DOWN", _FROM_CLIENT, _SINGLE),
     protocol.FetchBackup: MessageKind("FETCH-BACKUP", _FROM_CLIENT, _SINGLE),
     protocol.BackupPieces: MessageKind("BACKUP-PIECES", _TO_CLIENT, _SINGLE),
     protocol.FetchLog: MessageKind("FETCH-LOG", _FROM_CLIENT, _SINGLE),

@@ -7,6 +7,7 @@ So what is signed says no more than what is read. When a message is accepted is 
 
 from __future__ import annotations
 
+from enum import IntEnum
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
@@ -193,6 +194,24 @@ class Inspect(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
     nonce: Natural
 
 
+class StepDown(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=32):
+    """STEP-DOWN: an administrator asks the primary to hand over, so that `view` may begin (VC-10). An INSPECTION
+    answers it, with a `StepDownRefusal` or null in JSON."""
+
+    client: ClientId
+    nonce: Natural
+    view: Natural
+
+
+class StepDownRefusal(IntEnum):
+    """Why a replica ignores a STEP-DOWN."""
+
+    NO_ADMINISTRATOR = 0
+    NO_PERMIT = 1
+    OTHER_VIEW = 2
+    """It is not the primary, or the view is not among the next n - 1."""
+
+
 class Inspection(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=14):
     """INSPECTION: the response to INSPECT, with a JSON status report. `messages.proofs` uses it too."""
 
@@ -323,7 +342,7 @@ FromReplica = (
     | Stuck
     | ToClient
 )
-FromClient = Request | Inspect | FetchBackup | FetchLog | Read | Await | ForProofs
+FromClient = Request | Inspect | StepDown | FetchBackup | FetchLog | Read | Await | ForProofs
 Message = FromReplica | FromClient
 
 

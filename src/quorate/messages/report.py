@@ -90,6 +90,8 @@ class Heard(Struct, frozen=True):
     which may be of any age."""
     round_trip_seconds: _Seconds | None = None
     brings_bytes: bool = False
+    ping_seconds: _Seconds | None = None
+    """The shortest round trip of a PING on this link. Unlike TCP's, it does not end at a proxy."""
 
 
 class Disk(Struct, frozen=True):

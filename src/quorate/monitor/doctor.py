@@ -14,7 +14,7 @@ from quorate.host.manual import MANUAL
 from quorate.messages.access import AccessRow, active_grants
 from quorate.messages.reasons import Code
 from quorate.messages.report import CHANGING_VIEW, JOINING, NORMAL
-from quorate.monitor import diagnosis, disks, suspects
+from quorate.monitor import diagnosis, disks, placement, suspects
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.busiest import describe_busiest
 from quorate.monitor.certificates import bad_certificates, refused_client
@@ -155,6 +155,13 @@ def _why_out(replica: Replica, report: Health) -> str | None:
 
 def _links(case: _Case) -> Trial:
     return Trial(case.is_comparable, _all("now", describe_links(case.report.dead_links)))
+
+
+def _placement(case: _Case) -> Trial:
+    delays, primary = placement.delays_between(case.replicas), case.report.primary
+    if delays is None or primary is None:
+        return Trial(False, [])
+    return Trial(True, _all("note", filter(None, [placement.advice(delays, case.report.n, primary)])))
 
 
 def _margin(case: _Case) -> Trial:
@@ -335,6 +342,7 @@ def _restore(case: _Case) -> Trial:
 QUESTIONS: Final[dict[str, tuple[str, Callable[[_Case], Trial]]]] = {
     "replicas": ("Do all replicas answer, in one view?", _replicas),
     "links": ("Do those that answer hear each other?", _links),
+    "primary": ("Is the primary well placed?", _placement),
     "margin": ("Can another replica fail, if the cluster is large enough for that?", _margin),
     "progress": ("Are operations executed?", _progress),
     "lag": ("Have all caught up?", _lag),

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import asdict, replace
 
 from quorate.config import ClusterConfiguration
-from quorate.core.quorum import Quorums, quorums_of
+from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.host.manual import MANUAL
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import (
@@ -71,6 +71,11 @@ class Health(NamedTuple):
     replicas: list[Replica]
     restart_blockers: Sequence[str] = ()
     """The problems that make a restart unsafe: all but the disk alarm, as enlarging a disk may need a restart."""
+
+    @property
+    def primary(self) -> int | None:
+        """The primary of the cluster's view."""
+        return None if self.view is None else primary_of(self.view, self.n)
 
     def as_json(self) -> dict[str, object]:
         """The document of `quorate status --json`."""

@@ -55,6 +55,7 @@ from quorate.runtime.ports import Clock, SystemClock
 from quorate.runtime.proof_handler import ProofHandler
 from quorate.runtime.reachability import Reachability
 from quorate.runtime.reception import Reception, Refusals
+from quorate.runtime.stepping_down import answer_step_down
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
 from quorate.runtime.throttle import Throttle
 from quorate.storage.history import HISTORY_FOLDER, HistoryLog
@@ -296,6 +297,7 @@ class Assembly:
             self.switchboard,
         )
         node.proofs = self.proofs
+        node.answer_step_down = partial(answer_step_down, self.replica, self.authenticator, node)
         return node
 
     def _advice(self, client: bytes, operations: int) -> bytes:

@@ -12,7 +12,7 @@ from typing import Final, Protocol
 from quorate.core.effects import Effect
 from quorate.core.ports import Opened
 from quorate.messages.proofs import ForProofs
-from quorate.messages.protocol import FetchBackup, FetchLog, Inspect, Status
+from quorate.messages.protocol import FetchBackup, FetchLog, Inspect, Status, StepDown
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import Heard
 from quorate.net.alarm import Alarm
@@ -76,6 +76,7 @@ class Node:
     """One replica with its links and its inbox. It satisfies `net.links.LinkHandler`."""
 
     proofs: ProofHandler | None = None
+    answer_step_down: Callable[[Link, StepDown], None] | None = None
 
     def __init__(
         self,
@@ -127,7 +128,7 @@ class Node:
         self._schedule()
 
     def step_down(self) -> None:
-        """In the next turn, tell the replica that it is about to stop."""
+        """In the next turn, have the replica hand over if it is the primary."""
         self.with_next_time("step down", self._core.step_down)
 
     def in_next_turn(self, action: Callable[[], None]) -> None:
@@ -289,6 +290,9 @@ class Node:
         if isinstance(opened.message, Inspect):
             self._roster.looks_on(link)
             self._inspect(link, opened.message)
+            return
+        if isinstance(opened.message, StepDown) and self.answer_step_down is not None:
+            self.answer_step_down(link, opened.message)
             return
         if isinstance(opened.message, ForProofs) and self.proofs is not None:
             self.proofs.take(link, opened.message, now)

@@ -1,0 +1,46 @@
+"""Where the primary should be, and whether it can get there."""
+
+import pytest
+
+from quorate.admin.primary import obstacle
+from quorate.monitor.placement import advice, delays_between
+from support.answers import SILENT, answers_of, health_of
+
+
+def advice_for(configuration, primary, ping):
+    answers = answers_of(4)
+    for own, answer in enumerate(answers):
+        for peer, heard in answer["peers"].items():
+            heard["ping_seconds"] = ping(own, int(peer))
+    return advice(delays_between(health_of(configuration, answers).replicas), 4, primary)
+
+
+def test_only_a_large_gain_is_advised(cluster_folder):
+    def ping(own, peer):
+        return 0.2 if 3 in (own, peer) else 0.02
+
+    configuration = cluster_folder.configuration
+    assert "run `quorate primary DIR 0`" in advice_for(configuration, 3, ping)
+    assert advice_for(configuration, 1, ping) is None
+    assert advice_for(configuration, 3, lambda own, peer: ping(own, peer) / 100) is None
+    assert "DIR 0`" in advice_for(configuration, 3, lambda own, peer: 0 if own == 3 else ping(own, peer))  # 3 lies
+
+
+def test_without_measurements_there_is_no_advice(cluster_folder):
+    assert delays_between(health_of(cluster_folder.configuration, [*answers_of(4)[:3], SILENT]).replicas) is None
+
+
+@pytest.mark.parametrize(
+    ("changed", "wanted", "words"),
+    [
+        ({3: SILENT}, 2, None),
+        ({1: SILENT}, 2, "replica 1, which would have to lead"),
+        ({2: SILENT}, 2, "replica 2, which would have to lead"),
+        ({2: SILENT, 3: SILENT}, 1, "it has stopped"),
+        ({1: answers_of(4)[1] | {"newest_state_format": 5}}, 2, "upgrade it"),
+    ],
+)
+def test_what_keeps_the_primary_from_moving(cluster_folder, changed, wanted, words):
+    answers = [changed.get(replica, answer) for replica, answer in enumerate(answers_of(4))]
+    why = obstacle(health_of(cluster_folder.configuration, answers), wanted)
+    assert why is None if words is None else words in why
