@@ -19,6 +19,12 @@ def test_the_rate_holds_with_seven_replicas_and_many_callers():
     assert share_kept(Case(("omit-f-backups", SILENCE), replicas=7, callers=64)) >= GOAL
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("case", [Case(("partial-macs", SILENCE), "primary", 7, 64), Case(("improvise",), replicas=7)])
+def test_a_primary_that_stalls_now_and_then_does_not_keep_the_rate_down(case):
+    assert share_kept(case) >= GOAL
+
+
 def test_a_rate_falls_if_backups_wait_for_proposals(monkeypatch):
     monkeypatch.setattr("quorate.core.missing_proposals.settle", lambda core: core.reach.vouched.clear())
     monkeypatch.setattr("quorate.core.retransmission.announce_decisions", lambda core: None)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.client.pacing import BURST, BURSTS_MAX, EAGER_SAMPLES, ONE_IN, USUAL_LASTS, FixedPacing, Pacing
+from quorate.client.pacing import EAGER_SAMPLES, ONE_IN, USUAL_LASTS, FixedPacing, Pacing
 from support.core.group import configuration_of
 
 CONFIGURATION = configuration_of(4)
@@ -70,12 +70,13 @@ def test_a_quick_client_sends_ten_samples_a_second() -> None:
 def test_answers_that_are_slow_and_quick_in_turn_do_not_keep_samples_frequent() -> None:
     caller = Caller(Pacing(CONFIGURATION))
     samples = sum(caller.samples(20, milliseconds) for milliseconds in (40, 200) * 100)
-    assert samples < 4000 // 6
+    assert samples < 4000 // 4
 
 
-def test_the_first_stalls_are_followed_by_bursts_of_samples() -> None:
+def test_after_each_stall_all_requests_are_samples_for_twice_as_long() -> None:
     caller = Caller(Pacing(CONFIGURATION))
     caller.samples(USUAL_LASTS, 1)
-    for least in (*[BURST] * BURSTS_MAX, 0):
+    for _ in range(20):
         caller.samples(1, 100)
-        assert least <= caller.samples(2 * BURST, 1) <= least + 2
+        assert caller.samples(200, 1) == 200
+        assert caller.samples(100, 1) <= 2

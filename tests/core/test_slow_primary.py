@@ -40,6 +40,28 @@ def test_timer_5_one_that_proposes_as_fast_as_the_others_agree_stays() -> None:
 
 
 @BOTH_RULES
+@pytest.mark.parametrize(("stalls", "view"), [(3, 0), (4, 1)])
+def test_timer_5_rare_stalls_count_once_they_exceed_the_limit_by_a_timeout(rules, stalls, view) -> None:
+    slow = Slow(rules=rules)
+    for delay in ([0] * GAPS + [300]) * stalls:
+        slow.ask(delay)
+    assert slow.views == {view}
+
+
+def test_timer_5_each_sample_makes_up_for_a_stall_of_one_agreement() -> None:
+    core = core_with({b"client": 0}, 1000).core(2)
+    core.pace.overruns[b"client"] = 5000
+    assert [slow_primary.overrun_after(core, b"client", gap) for gap in (0, 7000, 9000)] == [4000, 4000, 6000]
+
+
+def test_timer_5_a_backup_that_is_left_out_allows_twice_as_long() -> None:
+    core = core_with({b"client": 10_000}, 1000).core(2)
+    assert slow_primary.judge(core)
+    core.reach.eager_until = core.now + 1
+    assert not slow_primary.judge(core)
+
+
+@BOTH_RULES
 @pytest.mark.parametrize(("delay", "view"), [(42, 0), (45, 1)])
 def test_timer_5_the_primary_has_time_to_receive_and_write_large_requests(rules, delay, view) -> None:
     """Half a mebibyte excuses 40 ms, and 3 ms are nobody's fault."""
@@ -167,7 +189,7 @@ def test_timer_5_a_primary_that_stops_and_goes_is_slow() -> None:
 def test_timer_5_one_hitch_is_none_however_long() -> None:
     slow = Slow()
     for number in range(3 * GAPS):
-        slow.ask(800 if number % GAPS == 0 else 2)
+        slow.ask(900 if number == GAPS else 2)
     assert slow.views == {0}
 
 

@@ -21,24 +21,28 @@ const TIME_FOR_A_BLOCK: i64 = 5_000;
 const SLOWER: i64 = 2;
 
 impl Pace {
-    fn note_gap(&mut self, client: Digest, gap: i64) {
+    fn note_gap(&mut self, client: Digest, gap: i64, overrun: i64) {
         let mut gaps = self.gaps.remove(&client).unwrap_or_default();
         push(&mut gaps, gap);
         self.gaps.insert(client, gaps); // to the back: it asked last
+        self.overruns.insert(client, overrun);
         if self.gaps.len() > CLIENTS_MAX {
             let first = *self.gaps.first().expect("there are many").0;
             self.gaps.remove(&first);
+            self.overruns.remove(&first);
         }
     }
 
-    fn means(&self) -> Vec<i64> {
+    fn delays(&self, budget: i64) -> Vec<i64> {
         let shown = self.gaps.iter().filter(|(_, gaps)| gaps.len() == GAPS);
         shown
-            .map(|(_, gaps)| {
+            .map(|(client, gaps)| {
                 let mut gaps: Vec<i64> = gaps.iter().copied().collect();
                 gaps.sort_unstable();
-                let kept = &gaps[..GAPS - HITCHES];
-                kept.iter().sum::<i64>() / kept.len() as i64
+                if self.overruns.get(client).is_some_and(|overrun| *overrun > budget) {
+                    return gaps[GAPS - 1];
+                }
+                gaps[..GAPS - HITCHES].iter().sum::<i64>() / (GAPS - HITCHES) as i64
             })
             .collect()
     }
@@ -118,7 +122,7 @@ impl Replica {
     }
 
     fn end_gaps(&mut self, py: Python<'_>, accepted: i64, heard: i64, travel: i64) -> PyResult<()> {
-        let done = self.state.last_executed + u64::from(self.state.tentative.is_some());
+        let done = self.state.last_run();
         let ordered = self.state.pace.ordered.clone();
         let mut open_gaps = Vec::new();
         for (number, client, since) in ordered {
@@ -175,19 +179,28 @@ impl Replica {
             return;
         }
         for (client, gap) in gaps.iter() {
-            pace.note_gap(*client, *gap);
+            let overrun = self.overrun_after(client, *gap);
+            self.state.pace.note_gap(*client, *gap, overrun);
         }
-        push(&mut pace.agreements, now - ended);
+        push(&mut self.state.pace.agreements, now - ended);
         let is_slow = self.judge_primary();
         let pace = &mut self.state.pace;
         pace.is_slow = is_slow;
         pace.hurried = (pace.hurried - 1).max(0);
     }
 
+    /// `slow_primary.overrun_after`.
+    fn overrun_after(&self, client: &Digest, gap: i64) -> i64 {
+        let (pace, Some(longest)) = (&self.state.pace, self.allowed_gap()) else { return 0 };
+        let before = pace.overruns.get(client).copied().unwrap_or(0);
+        let total = before + (gap - longest).max(0) - median_high(pace.agreements.iter().copied().collect());
+        total.clamp(0, 2 * self.state.timers.base)
+    }
+
     /// `slow_primary.end_turn`.
     pub fn end_turn(&mut self, py: Python<'_>) -> PyResult<()> {
         let (state, log) = (&self.state, &self.state.log);
-        let following = state.last_executed + u64::from(state.tentative.is_some()) + 1;
+        let following = state.last_run() + 1;
         self.state.pace.was_agreeing = self.is_busy()
             || (!state.pace.samples.is_empty()
                 && (log.slots.contains_key(&following) || log.contents().slots.bind(py).contains(following)?));
@@ -197,7 +210,7 @@ impl Replica {
     /// `slow_primary.is_busy`.
     pub fn is_busy(&self) -> bool {
         let state = &self.state;
-        state.log.highest_proposed > state.last_executed + u64::from(state.tentative.is_some())
+        state.log.highest_proposed > state.last_run()
     }
 
     /// `slow_primary.allowed`.
@@ -208,12 +221,14 @@ impl Replica {
         }
         let median = median_high(pace.agreements.iter().copied().collect());
         let longest = self.python.settings.slow_primary_factor * median + LEAST;
+        let longest = if self.state.now < self.state.reach.eager_until { 2 * longest } else { longest };
         Some(if pace.hurried > 0 { longest / 2 } else { longest } + self.state.network.round_trip)
     }
 
     /// `slow_primary.judge`.
     fn judge_primary(&mut self) -> bool {
-        let (gaps, allowed, primary) = (self.state.pace.means(), self.allowed_gap(), self.primary());
+        let (gaps, allowed, primary) =
+            (self.state.pace.delays(self.state.timers.base), self.allowed_gap(), self.primary());
         let Some(longest) = allowed.filter(|_| !gaps.is_empty()) else { return false };
         let (count, too_long) = (gaps.len(), gaps.iter().filter(|gap| **gap > longest).count());
         let shown = median_high(gaps);

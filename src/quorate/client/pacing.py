@@ -30,11 +30,10 @@ ONE_IN: Final = 16
 """In steady state, one request in this many is multicast so that backups can time the primary."""
 STALL: Final = 30_000
 """An answer has stalled if it takes this many microseconds more than four times the shortest of the last ones."""
-BURST: Final = 16
-"""Number of requests in a row that are multicast after a stall. Other samples are spaced in time, so they tend to be
-the first request after a stall, and would miss a primary that serves a few requests at once and then pauses."""
-BURSTS_MAX: Final = 4
-"""Number of bursts that a client has in a new view. It earns one back in `USUAL_LASTS` requests."""
+WARY_FACTOR: Final = 2
+"""After a stall, all requests are multicast for so many times its length. Other samples are spaced in time, so they
+would miss a primary that serves a few requests at once and then pauses. Now stalls that the backups cannot see take at
+most a third of the time."""
 USUAL_LASTS: Final = 512
 """Number of requests after which the baseline latency may be lowered. Lowering it at once would let the latency
 fluctuations of a busy machine trigger bursts of multicast requests all the time.
@@ -114,7 +113,7 @@ class Pacing(FixedPacing):
         self._eager = EAGER_SAMPLES
         self._unsampled = 0
         """Number of requests since the last one that was multicast to time the primary."""
-        self._burst_left, self._bursts = 0, BURSTS_MAX
+        self._wary_until = 0
         self._largest = self._largest_until = 0
         """Size of the largest recent results, and when that record expires."""
 
@@ -123,10 +122,16 @@ class Pacing(FixedPacing):
         """Whether latency to the replicas is known to be high."""
         return self._estimator.shortest >= FAR
 
+    @property
+    def shortest_answer(self) -> int:
+        """The shortest latency of the last requests."""
+        return self._estimator.shortest
+
     def answered(self, began: int, size: int, now: int, results: int = 0) -> None:
         """Record a request's latency, including retransmissions: the caller waited that long."""
-        if 0 < 4 * self._estimator.shortest < now - began - STALL and self._bursts and not self._burst_left:
-            self._burst_left, self._bursts = BURST, self._bursts - 1
+        if 0 < 4 * self._estimator.shortest < now - began - STALL:
+            stall = min(now - began, _RETRANSMISSIONS_PER_VIEW_CHANGE * self._first_interval)
+            self._wary_until = max(self._wary_until, now + WARY_FACTOR * stall)
         self._estimator.note(now - began, size + results, now)
         if results >= SAMPLE_BYTES:
             self._largest = max(results, self._largest if now <= self._largest_until else 0)
@@ -148,17 +153,14 @@ class Pacing(FixedPacing):
 
     def samples(self, view: int, now: int) -> bool:
         """Decide whether to multicast the next request, so that backups can time the primary."""
-        if self._burst_left and self._has_samples:
-            self._burst_left -= 1
+        if now < self._wary_until and self._has_samples:
             return True
         round_trip = self._estimator.shortest
-        if view != self._view:
-            self._bursts = BURSTS_MAX
         if view != self._view or round_trip > 2 * self._usual + NEAR:
             self._view, self._usual, self._eager = view, round_trip, EAGER_SAMPLES
         self._requests += 1
         if self._requests % USUAL_LASTS == 0:
-            self._usual, self._bursts = min(self._usual, round_trip), min(self._bursts + 1, BURSTS_MAX)
+            self._usual = min(self._usual, round_trip)
         self._unsampled += 1
         is_due = self._unsampled >= ONE_IN
         if not (is_due or self._eager) or not super().samples(view, now):

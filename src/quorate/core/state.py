@@ -285,6 +285,8 @@ class Pace:
         """Sampled requests that are proposed, but follow a missing proposal."""
         self.gaps: dict[bytes, deque[int]] = {}
         """Each client's recent proposal delays: how long its sampled requests waited while the primary was idle."""
+        self.overruns: dict[bytes, int] = {}
+        """By how much each client's gaps have exceeded the limit in total. Each gap takes one agreement off that."""
         self.agreements: deque[int] = deque(maxlen=GAPS)
         """Proposal-to-execution latency of recent sampled requests."""
         self.proposed: tuple[int, int] | None = None
@@ -308,19 +310,24 @@ class Pace:
         view."""
         self.is_slow = False
 
-    def note_gap(self, client: bytes, gap: int) -> None:
-        """Record the delay with which a client's sampled request was proposed."""
+    def note_gap(self, client: bytes, gap: int, overrun: int = 0) -> None:
+        """Record the delay with which a client's sampled request was proposed, and its new total in `overruns`."""
         gaps = self.gaps.pop(client, None)
         self.gaps[client] = deque(maxlen=GAPS) if gaps is None else gaps  # most recently active last
         self.gaps[client].append(gap)
+        self.overruns[client] = overrun
         if len(self.gaps) > CLIENTS_MAX:
-            del self.gaps[next(iter(self.gaps))]
+            oldest = next(iter(self.gaps))
+            del self.gaps[oldest], self.overruns[oldest]
 
-    def means(self) -> list[int]:
-        """Each client's trimmed mean delay from request to proposal, given enough samples. It is the mean and not the
-        median, so that a primary that stops and goes is noticed."""
-        shown = [sorted(gaps)[:-HITCHES] for gaps in self.gaps.values() if len(gaps) == GAPS]
-        return [sum(gaps) // len(gaps) for gaps in shown]
+    def delays(self, budget: int) -> list[int]:
+        """Each client's delay from request to proposal, given enough samples: the mean without the longest, or the
+        longest once its overrun exceeds *budget*."""
+        return [
+            max(gaps) if self.overruns.get(client, 0) > budget else sum(sorted(gaps)[:-HITCHES]) // (GAPS - HITCHES)
+            for client, gaps in self.gaps.items()
+            if len(gaps) == GAPS
+        ]
 
     def note_left(self, replica: int) -> None:
         """Record that a replica has left this view. The first time, halve the allowed proposal delay for the next
@@ -337,6 +344,7 @@ class Pace:
         self.samples.clear()
         self.ordered.clear()
         self.gaps.clear()
+        self.overruns.clear()
         self.pending_gaps.clear()
         self.proposed = None
         self.is_slow = False

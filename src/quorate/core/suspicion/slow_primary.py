@@ -7,7 +7,8 @@ Rule: leave a primary that proposes late although it has nothing else to do.
 2. The *gap* is the time from that request to its proposal, if no other requests were in progress meanwhile.
 3. The primary is slow if, for more than half of the clients, the mean gap exceeds `slow_primary_factor` times the time
    that the replicas then need to agree, plus 3 ms, plus the time for a round trip (LINK-3). The mean is of the last 13
-   gaps without the 3 longest, as any machine stands still now and then.
+   gaps. The 3 longest are left out, as any machine stands still now and then. But the time above the limit is added
+   up, less one agreement for each gap. Once that *overrun* is a whole timeout, the longest gap counts instead.
 4. Exception: f + 1 other replicas were the primary before, and not f + 1 of them were much faster. Then the network or
    the machines are slow. The exception ends after `view_change_timeout_max_ms`, as what the others showed may have been
    a passing trouble. So where all are slow, one view is lost in each such time.
@@ -33,8 +34,11 @@ to wait for votes, and a backup that it keeps waiting sees theirs in an earlier 
 A backup beside the client has a request at once, and its proposal a round trip later, with the votes of the others
 right behind. That is why the agreement alone does not show how far away the primary is.
 
-Not noticed: three long gaps of 13, and a delay below the limit. After Aardvark (NSDI'09), which expects a throughput
-that earlier views have shown.
+A backup that the primary leaves out (PP-7) hears of a proposal only when others have stored it and voted, and then sees
+little of the agreement. So it allows twice as long. It would gain nothing by leaving alone.
+
+Not noticed: a delay below the limit, and stalls of one agreement for each request. After Aardvark (NSDI'09), which
+expects a throughput that earlier views have shown.
 """
 
 from __future__ import annotations
@@ -42,6 +46,7 @@ from __future__ import annotations
 from statistics import median_high
 from typing import Final
 
+from quorate.core import missing_proposals
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.estimates import BLOCK_BYTES
 from quorate.core.log import OpenBatch
@@ -110,7 +115,7 @@ def end_gaps(core: Core, accepted: int, heard: int, travel: int) -> None:
     and excludes *travel*, the transmission time of the batch just received.
     """
     pace, open_gaps = core.pace, []
-    done = core.last_executed + (core.tentative is not None)
+    done = core.last_run
     for ordered in pace.ordered:
         before = [core.log.slots.get(number) for number in range(done + 1, ordered.sequence_number)]
         digests = [None if slot is None else slot.digest for slot in before]
@@ -134,7 +139,7 @@ def executed(core: Core, sequence_number: int) -> None:
     if pace.proposed is not None and pace.proposed[0] == sequence_number:
         if pace.was_agreeing:
             for client, gap in pace.pending_gaps.items():
-                pace.note_gap(client, gap)
+                pace.note_gap(client, gap, overrun_after(core, client, gap))
             pace.agreements.append(core.now - pace.proposed[1])
             pace.is_slow = judge(core)
             pace.hurried = max(0, pace.hurried - 1)
@@ -142,22 +147,31 @@ def executed(core: Core, sequence_number: int) -> None:
         pace.pending_gaps.clear()
 
 
+def overrun_after(core: Core, client: bytes, gap: int) -> int:
+    """Return a client's total overrun after another gap. It is bounded, so that past trouble is soon made up for."""
+    pace, longest = core.pace, allowed(core)
+    if longest is None:
+        return 0
+    total = pace.overruns.get(client, 0) + max(0, gap - longest) - median_high(pace.agreements)
+    return min(max(total, 0), 2 * core.timers.base)
+
+
 def confirmed(core: Core) -> None:
     """Note that a tentative batch has committed. That may be as late as `commit_delay_ms` (COM-3), and excuses only a
     primary that had no room for another batch meanwhile."""
-    if core.settings.batches_in_flight == 1:
+    if core.settings.batches_in_flight <= len(core.tentative) + 1:
         core.pace.busy_until = core.now
 
 
 def end_turn(core: Core) -> None:
     """Record whether an agreement is in progress at the end of this turn. Only then can it be measured."""
-    following = core.last_executed + (core.tentative is not None) + 1
+    following = core.last_run + 1
     core.pace.was_agreeing = is_busy(core) or (bool(core.pace.samples) and following in core.log.slots)
 
 
 def is_busy(core: Core) -> bool:
     """Whether a proposed batch is not executed yet, so that the primary may be busy."""
-    return core.log.highest_proposed > core.last_executed + (core.tentative is not None)
+    return core.log.highest_proposed > core.last_run
 
 
 def allowed(core: Core) -> int | None:
@@ -167,13 +181,15 @@ def allowed(core: Core) -> int | None:
     if len(pace.agreements) < GAPS or not core.settings.slow_primary_factor:
         return None
     longest = core.settings.slow_primary_factor * median_high(pace.agreements) + LEAST
+    if missing_proposals.is_eager(core):
+        longest *= 2
     return (longest // 2 if pace.hurried else longest) + core.network.round_trip
 
 
 def judge(core: Core) -> bool:
-    """Whether the primary is slow: its mean proposal delay exceeds the limit for most clients, and earlier primaries
+    """Whether the primary is slow: its proposal delay exceeds the limit for most clients, and earlier primaries
     were not similarly slow (rules 3 and 4 above)."""
-    pace, gaps, longest = core.pace, core.pace.means(), allowed(core)
+    pace, gaps, longest = core.pace, core.pace.delays(core.timers.base), allowed(core)
     if not gaps or longest is None:
         return False
     shown = pace.shown[core.primary] = median_high(gaps)
