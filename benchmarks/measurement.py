@@ -31,6 +31,7 @@ class Metric(StrEnum):
     WRITTEN = "MB/s written"
     READ = "MB/s read"
     VIEWS = "views"
+    ROUND_TRIPS = "round trips"
     TRANSFERS = "transfers"
 
 

@@ -9,12 +9,12 @@ from __future__ import annotations
 import asyncio
 import os
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
 from functools import wraps
-from itertools import permutations
+from itertools import permutations, product
 from random import Random
-from statistics import median
+from statistics import mean, median
 from typing import Any, Final, NamedTuple
 
 from benchmarks.measurement import Metric
@@ -28,6 +28,8 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
 from quorate.lab.relay import Relay
 from quorate.lab.sites import MEGABIT, SHAPES, Line, Path, draw_lines, line_of
+from quorate.local.addresses import LOOPBACK
+from quorate.redis.engine.operation import encode_command
 from quorate.redis.tools import redis_operation
 
 REPLICAS: Final = 4
@@ -37,6 +39,9 @@ ROUND_TRIPS: Final = {(0, 1): 20, (0, 2): 80, (0, 3): 150, (1, 2): 70, (1, 3): 1
 _PATIENCE_SECONDS: Final = 300.0
 _TIMEOUT_MS: Final = new_settings().view_change_timeout_ms
 _CALLERS: Final = 16
+_MANY_CALLERS: Final = 256
+_WARM_UP_SECONDS: Final = 3.0
+_LOAD_SECONDS: Final = 3.0
 _REST_SECONDS: Final = 2.2
 _LARGE_BYTES: Final = 1_900_000
 _STATE_KEYS: Final = 256
@@ -46,6 +51,8 @@ _VICTIM: Final = 3
 _MANY: Final = 31
 _TURNS_OF_VIEWS: Final = 850
 """How long lost views are counted, in turns: about ten minutes by default."""
+
+Call = Callable[[], Awaitable[None]]
 
 
 class Sites(NamedTuple):
@@ -118,7 +125,7 @@ def best_possible() -> tuple[float, float]:
     return answered[2], sorted(2 * way(0, one) for one in replicas)[2]
 
 
-async def timed(call: Callable[[], Awaitable[None]], count: int, pause: float = 0) -> list[float]:
+async def timed(call: Call, count: int, pause: float = 0) -> list[float]:
     """The milliseconds of so many calls, each after a pause of about so many seconds."""
     times, random = [], Random()
     for _ in range(count):
@@ -149,16 +156,55 @@ def against_best(title: str, value: float, metric: Metric, best: float) -> Row:
 
 @step
 async def latencies(options: Options) -> AsyncIterator[Row]:
-    """Medians of writes and reads."""
+    """Means of writes and reads, and the round trips of a pipeline."""
     write, read = best_possible()
-    async with running(four_sites()) as cluster:
-        rows = {"a write": (await timed(cluster.write, 40), write), "a read": (await timed(cluster.read, 20), read)}
+    async with running(four_sites()) as cluster, AsyncExitStack() as stack:
+        rows = {"a write": (await timed(cluster.write, 30), write), "a read": (await timed(cluster.read, 20), read)}
         rows["a write after a rest"] = (await timed(cluster.write, 3, _REST_SECONDS), write)
-        callers = asyncio.gather(*(timed(cluster.write, 60, 0.013) for _ in range(_CALLERS)))
-        rows["a read beside writers"] = (await timed(cluster.read, 25, 0.03), read)
-        rows[f"writes of {_CALLERS} callers"] = ([one for times in await callers for one in times], write)
+        reader, *writers = [
+            cluster._replace(client=await stack.enter_async_context(cluster.client.again()))
+            for _ in range(_CALLERS + 1)
+        ]
+        for callers, clients in product((_CALLERS, _MANY_CALLERS), ([cluster], writers)):
+            calls = [clients[number % len(clients)].write for number in range(callers)]
+            name = f"writes of {callers} callers in {'one client' if len(clients) == 1 else f'{_CALLERS} clients'}"
+            rows[name] = (await under_load(calls), write)
+        calls = [cluster.write] * _CALLERS
+        rows["a client that only reads, beside writers"] = (await under_load([reader.read], beside=calls), read)
+        batches = await batches_of_a_pipeline(cluster)
     for name, (times, best) in rows.items():
-        yield against_best(f"{name}, four sites", median(times), Metric.MILLISECONDS, best)
+        yield against_best(f"{name}, four sites", mean(times), Metric.MILLISECONDS, best)
+    yield Row("1,000 pipelined SETs of 1 KB, four sites", [batches], Metric.ROUND_TRIPS)
+
+
+async def under_load(calls: Sequence[Call], beside: Sequence[Call] = ()) -> list[float]:
+    """The milliseconds of the *calls* of callers that pause for up to 26 ms, once their sessions are open."""
+    times: list[float] = []
+    counts_from, random = time.perf_counter() + _WARM_UP_SECONDS, Random()
+
+    async def repeat(call: Call, into: list[float]) -> None:
+        while time.perf_counter() < counts_from + _LOAD_SECONDS:
+            await asyncio.sleep(random.uniform(0, 0.026))
+            began = time.perf_counter()
+            await call()
+            if began >= counts_from:
+                into.append(1000 * (time.perf_counter() - began))
+
+    await asyncio.gather(*(repeat(call, times) for call in calls), *(repeat(call, []) for call in beside))
+    return times
+
+
+async def batches_of_a_pipeline(cluster: Sites) -> int:
+    """The batches that 1,000 pipelined SETs take through a new gateway. Each waits for the one before."""
+    reader, writer = await asyncio.open_connection(LOOPBACK, await asyncio.to_thread(cluster.replicas.gateway))
+    executed = []
+    for count in 1, 1000:
+        writer.write(encode_command([b"SET", b"key", bytes(1000)]) * count)
+        await reader.readexactly(len(b"+OK\r\n") * count)
+        await asyncio.sleep(0.5)  # for the commit
+        executed.append(int((await cluster.report(0))["last_executed"]))
+    writer.close()
+    return executed[1] - executed[0]
 
 
 @step

@@ -9,6 +9,7 @@ use crate::python::Object;
 pub struct Headroom(PyBuffer<i64>);
 
 pub type Budget = Headroom;
+pub type Flag = Headroom;
 
 impl Headroom {
     pub fn of(array: &Object<'_>) -> PyResult<Self> {

@@ -16,7 +16,7 @@ import os
 import sys
 from typing import Final
 
-INTERFACE: Final = 72
+INTERFACE: Final = 73
 """Interface version that the extension must match."""
 
 

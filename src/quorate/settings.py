@@ -82,7 +82,9 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
         int, Meta(ge=1024), About("fixed", "maximum size of a request; at most batch_bytes_max")
     ] = 2 << 20
     batches_in_flight: Annotated[
-        int, Meta(ge=1), About("local", "maximum number of batches that the primary orders concurrently")
+        int,
+        Meta(ge=1),
+        About("local", "number of batches that the primary orders concurrently; long links add up to 24"),
     ] = 4
     reply_bytes_max: Annotated[
         int, Meta(ge=1024), About("fixed", "maximum size of one operation's result; a larger one is not returned")

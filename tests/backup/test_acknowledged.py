@@ -537,6 +537,20 @@ def test_a_log_that_has_lost_its_end_does_not_count(tmp_path: Path, file: str, l
     assert (total_in(state), summary.may_be_missing) == (10, None)
 
 
+def test_a_crash_within_a_chain_of_tentative_batches_leaves_a_witness(tmp_path: Path) -> None:
+    """Replica 1 has executed three batches, and was killed before it wrote that they had prepared."""
+    group = Group(4, Settings(durability="sync", batches_in_flight=3))
+    session = group.open_session()
+    group.reaches = lambda sender, receiver, message: isinstance(message, PrePrepare)
+    for timestamp in range(1, 4):
+        add(group, session, timestamp, 1)
+    folders = write_folders(group, tmp_path)
+    executing = Executing(folders[1], group.configuration.incarnation)
+    executing.begin(4, bytes(32))
+    executing.end(True)
+    assert restored_from(folders[1::2])[0].may_be_missing is None
+
+
 @pytest.mark.parametrize("size", [0, 1, 31, 33, 777, 100_001])
 def test_damaged_notes_stop_nothing(without_replica_3: tuple[Group, list[Path]], size: int) -> None:
     """Neither a backup, nor a restore, nor the replica's start."""

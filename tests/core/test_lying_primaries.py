@@ -9,9 +9,11 @@ from quorate.config import Settings
 from quorate.core.log import OpenBatch, open_batch
 from quorate.core.new_view import Choice, compute_new_view
 from quorate.core.quorum import quorums_of
+from quorate.core.retransmission import likely_holder
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import (
     Batch,
+    Chosen,
     Commit,
     Decided,
     Message,
@@ -233,6 +235,14 @@ def test_a_proposal_of_the_view_that_was_left_does_not_count_in_the_next() -> No
     group.advance(10_000)
     agree(group, [1, 2, 3])
     assert total_of(group.services[1]) in (1, 10)
+
+
+def test_fetch_3_a_batch_that_was_not_proposed_here_is_fetched_from_who_says_that_it_is_decided() -> None:
+    group = Group()
+    group.stopped = {0, 1, 2}
+    for sender in (1, 2):
+        group.say(sender, Decided((Chosen(1, b"d" * 32),), sender), 3)
+    assert likely_holder(group.core(3), (b"d" * 32,)) == 1
 
 
 def test_fetch_3_a_primary_that_leaves_one_out_and_answers_nobody_does_not_slow_a_client_down() -> None:

@@ -1,6 +1,7 @@
 """RO-9: a watch runs again when something that it has read changes, and only then."""
 
 from functools import partial
+from itertools import pairwise
 from random import Random
 
 import pytest
@@ -12,6 +13,7 @@ from quorate.core.ports import Context
 from quorate.core.replica import Replica
 from quorate.files import tools as files
 from quorate.files.engine.service import FileService
+from quorate.lab.sim.rot import hashed
 from quorate.messages.access import Mark, encode_access
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import Batch, Batches, Chosen, Decided, Prepare, PrePrepare
@@ -26,8 +28,8 @@ from support.redis.random_commands import TEMPLATES
 
 
 class Watchers(Group):
-    def __init__(self, service, replica_count=1, rules=fastest):
-        super().__init__(replica_count, Settings(checkpoint_interval=16), rules=rules, service=service)
+    def __init__(self, service, replica_count=1, rules=fastest, interval=16):
+        super().__init__(replica_count, Settings(checkpoint_interval=interval), rules=rules, service=service)
         self.session, self.number, self.known = self.open_session(), 0, {}
 
     def write(self, operation):
@@ -86,6 +88,29 @@ ALWAYS_WATCHED = [
 def test_no_change_is_missed_in_redis(family, seed):
     sample = partial(sample_redis, family)
     judge(python_service if (seed + len(family)) % 2 else RedisService, sample, seed, questions=ALWAYS_WATCHED)
+
+
+SAMPLERS = [(service, None) for service in (Notes, PythonNotes, CachedNotes, Blocks, objects)]
+SAMPLERS += [(FileService, files.sample_operation)]
+SAMPLERS += [
+    (RedisService if len(family) % 2 else python_service, partial(sample_redis, family)) for family in TEMPLATES
+]
+
+
+@pytest.mark.parametrize(("service", "sample"), SAMPLERS)
+def test_ro_3_a_batch_that_changes_the_digest_counts_as_a_write(service, sample, seed):
+    random, group = Random(seed), Watchers(service, interval=1024)
+    state = group.services[0]
+    sample, seen = sample or state.sample_operation, []
+    is_redis = isinstance(state, RedisService)
+    for number in range(10**6, 10**6 + 60):
+        group.write(sample(random))
+        if is_redis:  # it counts its operations, and no read shows that
+            state._keyspace.clock.version = 10**6
+        state.checkpoint(number)
+        answers = list(map(group.query, ALWAYS_WATCHED if is_redis else ()))
+        seen.append(((hashed(state, number), answers), group.core(0).reads.changed_at))
+    assert all(before[0] == after[0] or before[1] < after[1] for before, after in pairwise(seen))
 
 
 @pytest.fixture

@@ -27,7 +27,7 @@ OF_TENTATIVE_EXECUTION = [
     ),
     mutant(
         "what a checkpoint follows is executed tentatively",
-        NORMAL + "may_be_undone",
+        EXECUTE + "may_be_undone",
         "not is_before_checkpoint",
         "",
         "churn",
@@ -37,7 +37,7 @@ OF_TENTATIVE_EXECUTION = [
     ),
     mutant(
         "a session is opened tentatively",
-        NORMAL + "may_be_undone",
+        EXECUTE + "may_be_undone",
         "all(request.session for request in batch.requests)",
         "True",
         "churn",
@@ -46,12 +46,14 @@ OF_TENTATIVE_EXECUTION = [
         redundant="the tables are part of what is undone; what lies outside of them changes when it has committed",
     ),
     mutant(
-        "a second batch is executed tentatively on top of the first",
+        "a chain of tentative batches goes on in another view",
         EXECUTE + "execute_tentatively",
-        "core.tentative is not None",
-        "",
-        "calm",
-        rule="TENT-2",
+        "core.tentative and core.tentative[-1].view != core.view",
+        "False",
+        "undone-chains",
+        budget=10,
+        rule="TENT-1",
+        played="test_a_chain_would_go_on_in_another_view",
     ),
     mutant(
         "what was executed tentatively is never undone",
@@ -85,8 +87,8 @@ OF_TENTATIVE_EXECUTION = [
     mutant(
         "what another digest was executed as stands",
         EXECUTE + "execute_batch",
-        "tentative is not None and tentative.batch.digest == batch.digest",
-        "tentative is not None",
+        "core.tentative and core.tentative[0].batch.digest == batch.digest",
+        "core.tentative",
         "churn",
         "forge-prepared",
         budget=200,
@@ -126,7 +128,7 @@ OF_TENTATIVE_EXECUTION = [
     mutant(
         "a tentative reply does not say so",
         REPLY + "_say",
-        "tentative is not None",
+        "any(one.has(request) for one in reversed(core.tentative))",
         "False",
         "churn",
         "wrong-replies",
@@ -144,7 +146,7 @@ OF_TENTATIVE_EXECUTION = [
     mutant(
         "a reply that is repeated names the present view",
         REPLY + "_say",
-        "view = core.view if tentative is None else tentative.view",
+        "view = core.tentative[0].view if is_tentative else core.view",
         "view = core.view",
         "churn",
         rule="TENT-4",
@@ -344,7 +346,8 @@ OF_READS = [
     Mutant(
         "a read is answered from what is executed tentatively",
         (
-            Edit(READS + "can_be_answered", "core.last_executed >= core.reads.promised", "True"),
+            Edit(READS + "can_be_answered", "core.reads.changed_at <= core.last_executed", "True"),
+            Edit(READS + "on_read", "core.reads.promised", "0"),
             Edit(READS + "answer", "core.last_executed", "max(core.last_executed, core.reads.changed_at)"),
         ),
         "churn",
@@ -453,8 +456,8 @@ OF_READS = [
     mutant(
         "all reads that wait are answered in one turn",
         READS + "answer_some",
-        "len(core.reads) and operations < READ_OPERATIONS_MAX and size < room(core) and core.meter.now() < until",
-        "len(core.reads)",
+        "operations < READ_OPERATIONS_MAX and size < room(core) and core.meter.now() < until",
+        "True",
         "liars",
         "false-reads",
         reads=True,
@@ -499,9 +502,9 @@ OF_PACE = [
     ),
     mutant(
         "one slow sample says that a primary is slow",
-        "core.state:Pace.means",
+        "core.state:Pace.delays",
         "sorted(gaps)[:-HITCHES]",
-        "[max(gaps)]",
+        "[max(gaps)] * 10",
         "traitors",
         "slow-primary",
         budget=20,

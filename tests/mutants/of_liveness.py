@@ -176,9 +176,9 @@ OF_LIVENESS = [
     ),
     liveness(
         "a STATUS without a VIEW-CHANGE gets a hand-over",
-        "core.hand_over:heard_status",
-        "message.replica not in leavers(core)",
-        "False",
+        "core.hand_over:waits_alone",
+        "message.replica in leavers(core)",
+        "True",
         "VC-8",
     ),
     liveness(

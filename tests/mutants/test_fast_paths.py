@@ -15,6 +15,7 @@ from client.test_session import EVERYONE, FIRST_INTERVAL, Bench
 from client.test_votes import reply as reply_in
 from mutants.catalogue import named
 from mutants.mutation import mutated
+from paper import test_tentative
 from paper.test_reads import COMMITTED, believed, lie, turn, votes_of, wait_at, written_at_one
 from paper.test_separate_requests import LARGE, count, spoilt
 from paper.test_tentative import SMALL, deceive, prepared_group
@@ -165,11 +166,16 @@ def test_a_state_may_be_compared_with_what_was_executed_tentatively() -> None:
         group.advance(8000)
         core = group.core(1)
         assert any(trace.event == "state-fetched" for trace in group.traces[1])
-        return total_of(group.services[1]), core.last_executed, core.tentative is None
+        return total_of(group.services[1]), core.last_executed, not core.tentative
 
     assert ends() == (22, 23, True)
     with mutated(named("a state is compared")):
         assert ends() == (22, 23, True)
+
+
+def test_a_chain_would_go_on_in_another_view() -> None:
+    with mutated(named("a chain of tentative batches")), pytest.raises(AssertionError, match="assert not"):
+        test_tentative.test_tent_1_a_chain_does_not_go_on_in_another_view(None)
 
 
 def deceived_at(group: Group, number: int, frame: bytes) -> None:
@@ -180,7 +186,7 @@ def deceived_at(group: Group, number: int, frame: bytes) -> None:
     group.reaches = lambda sender, receiver, message: False
     group.say(0, PrePrepare(0, number, open_batch(lied).digest, 0), 1, attachments=(lied,))
     group.say(2, Prepare(0, number, open_batch(lied).digest, 2), 1)
-    assert group.core(1).tentative is not None
+    assert group.core(1).tentative
     chosen = (Chosen(number, open_batch(agreed).digest),)
     for receiver in (1, 3):
         for sender in (0, 2):
@@ -430,6 +436,11 @@ def test_a_value_that_comes_back_would_be_read_before_the_one_between(mutant: st
     """Replica 0 lies. `add 5` is answered: 1 and 2 have executed it, 3 is late. `add -5` is executed by 1 alone. A
     client that hears 1 and 3 would read 0; later, when 3 has executed `add 5`, one that hears 2 and 3 reads 5."""
 
+    def read_as_in_0_5(group: Group, *others: int) -> bytes | None:
+        for core in map(group.core, others):
+            core.reads.promised = core.last_executed  # that release does not wait for what has only prepared
+        return liar_agrees(group, *others)
+
     def reads() -> list[bytes | None]:
         group = Group(4, COMMITTED)
         session = group.open_session()
@@ -438,13 +449,13 @@ def test_a_value_that_comes_back_would_be_read_before_the_one_between(mutant: st
         group.reaches = lambda sender, receiver, message: receiver < 2 or not isinstance(message, Commit | Decided)
         group.submit(group.request((b"add -5",), session, 2), 0)
         assert [group.core(number).last_executed for number in range(4)] == [3, 3, 2, 1]
-        first = liar_agrees(group, 1, 3)
+        first = read_as_in_0_5(group, 1, 3)
         group.reaches = lambda sender, receiver, message: (
             isinstance(message, Status | Commit) and not (isinstance(message, Commit) and message.sequence_number == 3)
         )
         group.advance(300)
         assert [group.core(number).last_executed for number in range(4)] == [3, 3, 2, 2]
-        return [first, liar_agrees(group, 2, 3)]
+        return [first, read_as_in_0_5(group, 2, 3)]
 
     assert reads() == [None, b"5"]
     with mutated(named(mutant)):

@@ -32,7 +32,7 @@ OWN_TESTS: dict[str, Callable[[], None]] = {
         test_one_client_alone.test_sep_4_large_requests_to_the_backups_alone_end_no_view, has_company=False
     ),
     "only the primary is asked for what it kept from this replica": (
-        test_lying_primaries.test_fetch_3_a_primary_that_leaves_one_out_and_answers_nobody_does_not_slow_a_client_down
+        test_lying_primaries.test_fetch_3_a_batch_that_was_not_proposed_here_is_fetched_from_who_says_that_it_is_decided
     ),
     "a NEW-VIEW that waits is examined again and again": lambda: with_patches(
         test_small_causes.test_nv_4_a_new_view_that_waits_for_its_checkpoint_is_examined_once, how="mac"

@@ -27,7 +27,7 @@ ID = re.compile(
 )
 KINDS = {kind.__name__: kind for kind in get_args(Message)}
 NOT_FOR_REPLICAS = {"Reply", "ReadReply", "Inspect", "Inspection", "BackupPieces", "LogEntries"}
-NOT_FOR_REPLICAS |= {"Attest", "FetchEvidence", "Complaint"}
+NOT_FOR_REPLICAS |= {"Attest", "FetchEvidence", "Complaint", "StepDown"}
 
 
 MESSAGES = rows(7)

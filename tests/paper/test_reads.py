@@ -18,7 +18,10 @@ from quorate.core.reads import WRITES
 from quorate.messages.access import RevokeClient, encode_access
 from quorate.messages.protocol import Commit, Decided, FetchState, Message, Outcome, Reply
 from quorate.messages.reads import READ_BYTES_MAX, READ_OPERATIONS_MAX, Answer, Read, ReadReply
+from quorate.redis.engine import RedisService
+from support.core.compiled import BOTH_RULES
 from support.core.group import Group, key_pair, total_of
+from support.core.redis_group import operation
 
 SMALL = Settings(checkpoint_interval=4)
 COMMITTED = Settings(checkpoint_interval=4, tentative_execution=False)
@@ -35,7 +38,7 @@ def tentative_group() -> tuple[Group, int]:
     session = group.open_session()
     group.reaches = only_prepared
     group.submit(group.request((b"add 5",), session, 1), 0)
-    assert all(core.tentative is not None for core in map(group.core, range(4)))
+    assert all(core.tentative for core in map(group.core, range(4)))
     return group, session
 
 
@@ -233,6 +236,28 @@ def test_ro_2_after_a_restart_no_state_is_read_before_what_was_answered() -> Non
     group.reaches = lambda sender, receiver, message: True
     group.advance(500)
     assert results_of(group) == [(2, b"5")]
+
+
+@BOTH_RULES
+@pytest.mark.parametrize(("ordered", "answers"), [(b"GET a", 4), (b"SET a 0 NX", 4), (b"SET b 1", 0)])
+def test_ro_2_tentative_batches_that_wrote_nothing_hold_up_no_read(rules, ordered, answers) -> None:
+    """There is never a moment without one. The READ waits only for the batch that was prepared when it arrived."""
+    group = Group(4, rules=rules, service=RedisService)
+    session = group.open_session()
+    group.submit(group.request((operation(b"SET a 1"),), session, 1), 0)
+    group.reaches = only_prepared
+    group.submit(group.request((operation(b"GET a"),), session, 2), 0)
+    group.read(operations=(operation(b"GET a"),))
+    group.submit(group.request((operation(ordered),), session, 3), 0)
+    assert not group.answers
+
+    digest = group.core(0).log.slots[3].digest
+    for sender in range(4):
+        group.say(sender, Commit(0, 3, digest, sender))
+
+    assert [(said.sequence_number, said.answers) for said in group.answers] == [
+        (3, (Answer(b"$1\r\n1\r\n", 2),))
+    ] * answers
 
 
 def test_ro_3_an_answer_says_since_when_and_until_when() -> None:

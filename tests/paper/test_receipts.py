@@ -9,8 +9,9 @@ from msgspec.structs import replace
 import quorate
 from quorate.client.receipts import Receipts
 from quorate.core.state import Mode
+from quorate.messages.digests import NULL_DIGEST
 from quorate.messages.proofs import Attest, Attestation, Declined
-from quorate.messages.protocol import Commit, Inspection, Prepare, PrePrepare, Request
+from quorate.messages.protocol import Chosen, Commit, Decided, Inspection, Prepare, PrePrepare, Request
 from quorate.proofs import signer
 from quorate.proofs.verification import verify
 from support.core.compiled import BOTH_RULES
@@ -61,7 +62,7 @@ class Office:
 def test_proof_1_a_tentative_execution_is_signed_once_it_commits(rules):
     office = Office(holds_commits=True, rules=rules)
     group = office.group
-    assert all(group.core(one).tentative is not None for one in range(4))
+    assert all(group.core(one).tentative for one in range(4))
     assert [office.ask(one) for one in range(4)] == [None] * 4
     assert office.signers[0].settle(group.now) == []
     for one in range(4):
@@ -94,6 +95,24 @@ def test_proof_1_what_a_new_view_has_undone_is_never_signed(rules):
     assert group.replicas[3].last_executed >= 2
     assert [answer for *_, answer in office.signers[3].settle(group.now)] == [Declined.LATER]
     assert office.ask(3).time == office.ask(1).time
+
+
+def test_proof_1_a_result_of_an_undone_chain_is_never_signed():
+    """Its batch keeps its number and time, and the next view drops only the batch before it."""
+    group = Group(4)
+    sessions = [group.open_session(client, 1 + client) for client in range(2)]
+    group.reaches = lambda sender, receiver, message: isinstance(message, PrePrepare) or receiver == 3
+    for client, operation in enumerate((b"add 100", b"add 1")):
+        group.wall += 1000
+        group.submit(group.request((operation,), sessions[client], 1, client), 0)
+    question = Attest(group.clients[1].client_id, 1, sessions[1], 1)
+    found = group.replicas[3].look_up(question)
+    chosen = Chosen(3, NULL_DIGEST), Chosen(4, group.core(3).log.slots[4].digest)
+    for sender in (1, 2):
+        group.say(sender, Decided(chosen, sender), 3)
+
+    assert group.replicas[3].look_up(question)[:3] == found[:3]
+    assert not group.replicas[3].stands(question, found)
 
 
 def test_proof_1_only_the_last_request_of_an_open_session_is_signed():

@@ -7,8 +7,9 @@ import pytest
 from quorate.config import Settings
 from quorate.core import view_change
 from quorate.core.effects import Persist, SendReply
+from quorate.core.links import Link
 from quorate.core.log import open_batch
-from quorate.core.normal_case import can_wait
+from quorate.core.normal_case import SPACED_BATCHES_MAX, can_wait
 from quorate.core.replica import Replica
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import (
@@ -23,6 +24,7 @@ from quorate.messages.protocol import (
     Reply,
 )
 from quorate.messages.records import PreparedRecord
+from support.core.compiled import BOTH_RULES
 from support.core.group import Group, total_of
 
 SMALL = Settings(checkpoint_interval=4)
@@ -122,14 +124,83 @@ def test_tent_1_the_prepared_certificate_is_on_disk_before_the_reply_leaves() ->
     assert kept < told
 
 
-def test_tent_2_one_batch_at_a_time() -> None:
-    """Facts 3.2: "at most one batch (last_executed + 1) is tentative at a time"."""
-    group, session = prepared_group()
+def chained_group(rules=None) -> tuple[Group, int]:
+    """Replica 3 alone has prepared and executed the numbers 2 to 4."""
+    group = Group(4, Settings(batches_in_flight=4), rules=rules)
+    session = group.open_session()
+    group.reaches = lambda sender, receiver, message: isinstance(message, PrePrepare) or receiver == 3
+    for timestamp in (1, 2, 3):
+        group.submit(group.request((b"add 10",), session, timestamp), 0)
+    assert totals(group) == [0, 0, 0, 30]
+    return group, session
 
-    group.submit(group.request((b"add 2",), session, 2), 0)
 
-    assert totals(group) == [5, 5, 5, 5]
+def go_on_without_3(group: Group) -> None:
+    """The others begin a view that knows nothing of the chain."""
+    group.reaches = lambda sender, receiver, message: (
+        3 not in (sender, receiver) and not (isinstance(message, Prepare | Commit) and message.view == 0)
+    )
+    group.advance(5000)
+
+
+@BOTH_RULES
+def test_tent_1_batches_of_one_view_form_a_chain(rules) -> None:
+    group, _ = chained_group(rules)
+    said = [(reply.results, reply.is_tentative) for _, reply in group.replies if reply.session]
+    assert said == [((b"%d" % total,), True) for total in (10, 20, 30)]
+
+    group.reaches = lambda sender, receiver, message: True
+    group.advance(500)
+
+    assert (totals(group), group.core(3).last_executed, group.core(3).tentative) == ([30] * 4, 4, [])
+    assert not any(trace.event == "tentative-undone" for trace in group.traces[3])
+
+
+@BOTH_RULES
+def test_tent_1_a_chain_does_not_go_on_in_another_view(rules) -> None:
+    """A quorum of replies of the new view would vouch for batches of the old one, which need not commit."""
+    group = Group(4, Settings(batches_in_flight=4), rules=rules)
+    session = group.open_session()
+    group.reaches = only_prepared
+    group.submit(group.request((b"add 5",), session, 1), 0)
+    group.advance(1500)
+    group.submit(group.request((b"add 2",), session, 2))
+    assert [(core.view, core.log.slots[3].phase.name) for core in map(group.core, range(4))] == [(1, "PREPARED")] * 4
+
     assert not replies_to(group, 2)
+
+
+@BOTH_RULES
+def test_tent_3_a_whole_chain_is_undone(rules) -> None:
+    group, _ = chained_group(rules)
+    go_on_without_3(group)
+    group.reaches = lambda sender, receiver, message: True
+    group.advance(3000)
+
+    assert [trace.details["batches"] for trace in group.traces[3] if trace.event == "tentative-undone"] == [3]
+    assert totals(group) == [10] * 4
+
+
+@BOTH_RULES
+@pytest.mark.parametrize(("round_trip", "batches"), [(14_000, 2), (80_000, 2 + SPACED_BATCHES_MAX)])
+def test_link_12_on_long_links_the_primary_proposes_at_even_intervals(rules, round_trip, batches) -> None:
+    """Replica 1 may lie about its link, so the next one counts."""
+    group = Group(4, Settings(batches_in_flight=2), rules=rules)
+    session = group.open_session()
+    links = group.core(0).links
+    for peer, took in (1, 500_000), (2, round_trip), (3, 1000):
+        links.opened[peer] = link = Link(1_000_000)
+        link.fastest = took
+    links.reconsider(1)
+    group.reaches = lambda sender, receiver, message: False
+    proposed = []
+    for timestamp in range(1, 40):
+        group.submit(group.request((b"add 1",), session, timestamp), 0)
+        proposed.append(group.core(0).next_sequence_number - 2)
+        if timestamp > 2:
+            group.advance(10)
+    assert proposed[:5] == [min(count, batches) for count in (1, 2, 2, 3, 4)]
+    assert proposed[-1] == batches
 
 
 def test_tent_2_what_changes_the_core_for_good_is_not_executed_tentatively() -> None:
@@ -176,7 +247,7 @@ def deceive(group: Group, session: int) -> None:
     group.reaches = lambda sender, receiver, message: False
     group.say(0, PrePrepare(0, 2, digest, 0), 1, attachments=(data,))
     group.say(2, Prepare(0, 2, digest, 2), 1)
-    assert core.tentative is not None
+    assert core.tentative
     assert total_of(group.services[1]) == 100 + sum(totals(group)[3:])
 
 
@@ -197,7 +268,7 @@ def test_tent_3_it_is_undone_when_another_digest_is_decided() -> None:
 
     core = group.core(1)
     assert core.last_executed == 2
-    assert core.tentative is None
+    assert not core.tentative
     assert total_of(group.services[1]) == 7
     assert any(trace.event == "tentative-undone" for trace in group.traces[1])
     later = [(reply.timestamp, reply.results, reply.is_tentative) for _, reply in group.replies[before:]]
@@ -282,7 +353,7 @@ def test_com_3_it_does_not_wait_for_long() -> None:
 
 
 def test_com_3_it_does_not_wait_while_others_are_under_way() -> None:
-    """They would wait with it: one batch is executed tentatively at a time."""
+    """It has a later vote to travel with."""
     group = Group(4, SMALL, holds_commits=True)
     session = group.open_session()
     other = group.open_session(client=1, timestamp=2)
@@ -303,8 +374,8 @@ def test_com_3_only_that_of_the_batch_which_was_answered_waits() -> None:
     session = group.open_session()
     group.submit(group.request((b"add 1",), session, 1), 0)
     core = group.core(3)
-    assert core.tentative is not None
-    digest = core.tentative.batch.digest
+    assert core.tentative
+    digest = core.tentative[0].batch.digest
 
     assert can_wait(core, Commit(0, 2, digest, 3))
     assert not can_wait(core, Commit(1, 2, bytes(32), 3))

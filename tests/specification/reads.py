@@ -3,7 +3,7 @@
 It builds on `agreement`: each sequence number has one batch for good, so "the state after n" means the same at all
 correct replicas. i and j are replicas, m and n sequence numbers, r is a READ.
 
-The conditions speak only of batches that write. The core is stricter, and waits for every batch that it has executed.
+The conditions speak only of batches that write. The core is stricter, and waits for every batch that a READ is owed.
 """
 
 from specification.logic import NUMBER, READ, REPLICA, Fact, Rule, Specification, exists, forall, implies, quorum
@@ -13,7 +13,7 @@ spec = Specification("reads")
 writes = Fact("writes", NUMBER)
 """The batch that is agreed for n may change the state."""
 promised = Fact("promised", REPLICA, NUMBER)
-"""i answers no more READs from a state that lacks what n has written."""
+"""i answers no READ that arrives later from a state that lacks what n has written."""
 committed = Fact("committed", REPLICA, NUMBER)
 """i has executed n for good, or has fetched a later state."""
 visible = Fact("visible", NUMBER)
@@ -21,6 +21,9 @@ visible = Fact("visible", NUMBER)
 begun = Fact("begun", READ)
 must_see = Fact("must_see", READ, NUMBER)
 """n was visible when r began."""
+received = Fact("received", REPLICA, READ)
+owes = Fact("owes", REPLICA, READ, NUMBER)
+"""i had promised n when r arrived."""
 vouches = Fact("vouches", REPLICA, READ, NUMBER)
 """i has answered r with the result that the state after n gives."""
 accepted = Fact("accepted", READ, NUMBER)
@@ -67,13 +70,22 @@ def begin_read(r):
 
 
 @spec.step
+def receive_read(i, r):
+    """RO-2. What i promises later does not hold the READ up."""
+    return Rule(
+        when={"it was asked": begun(r)},
+        then=[received(i, r), forall(lambda n: implies(promised(i, n), owes(i, r, n)))],
+    )
+
+
+@spec.step
 def answer_read(i, r, since, until):
     """RO-2, RO-3: i answers from the state after `until`, and says that this has not changed after `since`."""
     return Rule(
         when={
-            "it was asked": begun(r),
+            "it has arrived": received(i, r),
             "the state is committed": committed(i, until),
-            "no step back": forall(lambda n: implies((until < n) & writes(n), ~promised(i, n))),
+            "no step back": forall(lambda n: implies((until < n) & writes(n), ~owes(i, r, n))),
             "unchanged since": forall(lambda n: implies((since < n) & (n <= until), ~writes(n))),
         },
         then=[forall(lambda n: implies((since <= n) & (n <= until), vouches(i, r, n)))],
@@ -108,6 +120,11 @@ def answers_are_committed(i, r, n):
 
 
 @spec.invariant
+def received_was_asked(i, r):
+    return implies(received(i, r), begun(r))
+
+
+@spec.invariant
 def visible_is_promised_by_a_quorum(n):
     return implies(visible(n), quorum(lambda j: promised(j, n)))
 
@@ -115,7 +132,8 @@ def visible_is_promised_by_a_quorum(n):
 @spec.invariant
 def a_quorum_keeps_its_promise(r, m):
     def keeps_it(j):
-        return promised(j, m) & forall(lambda n: implies(vouches(j, r, n) & writes(m), m <= n))
+        answers_reflect_it = forall(lambda n: implies(vouches(j, r, n) & writes(m), m <= n))
+        return promised(j, m) & implies(received(j, r), owes(j, r, m)) & answers_reflect_it
 
     return implies(must_see(r, m), begun(r) & quorum(keeps_it))
 
@@ -139,7 +157,11 @@ def a_read_is_never_undone(r, n):
     return implies(accepted(r, n), exists(lambda i: committed(i, n)))
 
 
-spec.preserves(answer_read, answers_are_committed, because=[committed_is_promised])
+spec.preserves(answer_read, answers_are_committed, because=[committed_is_promised, received_was_asked])
 spec.preserves(accept_reply, visible_is_promised_by_a_quorum, because=[promises_have_no_gaps])
 spec.preserves(accept_read, visible_is_promised_by_a_quorum, because=[answers_are_committed, committed_is_promised])
-spec.preserves(begin_read, a_quorum_keeps_its_promise, because=[visible_is_promised_by_a_quorum, answers_are_committed])
+spec.preserves(
+    begin_read,
+    a_quorum_keeps_its_promise,
+    because=[visible_is_promised_by_a_quorum, answers_are_committed, received_was_asked],
+)

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from quorate.core.context import Core
 from quorate.core.effects import Trace
+from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
 from quorate.lab.sim.checkers import Attempt
 from quorate.lab.sim.nodes import ReplicaNode
@@ -71,6 +72,13 @@ class Ran(NamedTuple):
     """The position at which it got stuck, or None if it came to the end."""
 
 
+class Wrote(NamedTuple):
+    """A batch has committed at a replica, and the service's state says that it was written."""
+
+    replica: int
+    sequence_number: int
+
+
 class Asked(NamedTuple):
     """A correct client has sent a READ."""
 
@@ -85,7 +93,7 @@ class Completed(NamedTuple):
     results: tuple[bytes | None, ...]
 
 
-Event = Started | Sent | Received | Stored | Traced | Kept | Ran | Asked | Completed
+Event = Started | Sent | Received | Stored | Traced | Kept | Ran | Wrote | Asked | Completed
 
 
 @lru_cache(maxsize=1024)
@@ -105,12 +113,15 @@ class Recording:
         self.world = World(plan, self, events_max)
         self._disks = [node.disk for node in self.world.replicas]
         self._were_faulty: set[int] = set()
+        self._has_written: dict[tuple[int, int], bool] = {}
+        """By replica and sequence number, for the batch that ran last there."""
         judge = self.world.judge
         listen(judge, "see_start", self._see_start)
         listen(judge, "see_sent", self._see_sent)
         listen(judge, "see_persisted", lambda replica, record: self.events.append(Stored(replica, record)))
         listen(judge, "see_completed", lambda attempt, results, now: self.events.append(Completed(attempt, results)))
         listen(self.world._stuck_calls, "attach", self._watch_attempts)
+        listen(self.world._stuck_calls, "attach", self._watch_service)
         self._watched: set[MemoryAttempts] = set()
         self.world.when_sent = self._see_transmitted
         for node in self.world.replicas:  # some lies do not come by the network
@@ -130,6 +141,9 @@ class Recording:
 
     def trace(self, time: int, node: int, effect: Trace) -> None:
         self.events.append(Traced(node, effect.event, effect.details))
+        match effect.event, effect.details:
+            case "executed", {"sequence_number": n} if self._has_written.get((node, n)):
+                self.events.append(Wrote(node, n))
 
     def note(self, time: int, node: int | None, text: str, kind: object = None) -> None:
         """Notes are for people."""
@@ -153,6 +167,20 @@ class Recording:
             client = self.world.clients[sender - self.plan.replicas]
             if client.is_correct and isinstance(message := message_in(frame), Read):
                 self.events.append(Asked(client.name, message))
+
+    def _watch_service(self, node: ReplicaNode, core: Core) -> None:
+        tracker = node.service.hooks.read_tracker
+
+        def see_executed(operation: bytes, context: Context) -> None:
+            self._has_written[node.address, context.sequence_number] = tracker is None or bool(tracker.was_written[0])
+
+        def forget() -> None:
+            self._has_written = {at: one for at, one in self._has_written.items() if at[0] != node.address}
+
+        forget()
+        listen(node.service, "execute", see_executed)
+        listen(node.service, "revert", forget)
+        listen(node.service, "install", lambda *_: forget())
 
     def _watch_attempts(self, node: ReplicaNode, core: Core) -> None:
         """The records of stuck operations are written at once, and are not among the effects of a turn."""

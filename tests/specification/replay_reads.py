@@ -9,7 +9,7 @@ from quorate.messages.reads import Read, ReadReply
 from quorate.messages.records import CheckpointRecord, PreparedRecord
 from specification import reads
 from specification.logic import NUMBER, READ
-from specification.recording import Asked, Completed, Received, Recording, Sent, Stored, Traced
+from specification.recording import Asked, Completed, Received, Recording, Sent, Stored, Traced, Wrote
 from specification.run import Refused, Run
 
 
@@ -19,15 +19,15 @@ class Replay:
     def __init__(self, recording: Recording) -> None:
         self._events, self._judge, liars = recording.events, recording.world.judge, recording.liars
         traced = [one for one in self._events if isinstance(one, Traced) and one.replica not in liars]
-        executed = {one.details["sequence_number"]: one.details for one in traced if one.event == "executed"}
+        executed = {one.details["sequence_number"] for one in traced if one.event == "executed"}
         asked = {(one.read.client, one.read.nonce) for one in self._events if isinstance(one, Asked)}
         self.run = Run(recording.plan.replicas, liars, {NUMBER: range(max(executed, default=0) + 1), READ: asked})
         self._promised, self._committed = Counter[int](), Counter[int]()
         self._last_read: dict[str, Read] = {}
         self._answers: defaultdict[tuple[bytes, int], list[ReadReply]] = defaultdict(list)
-        for number, details in executed.items():
-            if details["requests"]:
-                self.run.take(reads.order_write, number)
+        wrote = [one for one in self._events if isinstance(one, Wrote) and one.replica not in liars]
+        for number in {one.sequence_number for one in wrote}:
+            self.run.take(reads.order_write, number)
 
     def follow(self) -> None:
         for event in self._events:
@@ -37,6 +37,8 @@ class Replay:
                     self.run.take_if_allowed(reads.begin_read, (read.client, read.nonce))  # not if it is repeated
                 case Received(_, ReadReply() as reply):
                     self._answers[reply.client, reply.nonce].append(reply)
+                case Received(i, Read() as read) if i not in self.run.liars:
+                    self._receive(i, (read.client, read.nonce))
                 case Completed(attempt, results):
                     self._complete(attempt, results)
                 case Sent(i, ReadReply() as reply) if i not in self.run.liars:
@@ -51,6 +53,11 @@ class Replay:
             self.run.take(reads.promise, i, self._promised[i])
         if not self.run.has(reads.committed, i, self._committed[i]):
             self.run.take(reads.execute_for_good, i, self._committed[i])
+
+    def _receive(self, i: int, r: tuple[bytes, int]) -> None:
+        if r in self.run.domains[READ] and not self.run.has(reads.received, i, r):
+            self._execute(i)
+            self.run.take_if_allowed(reads.receive_read, i, r)  # not if a liar has guessed the nonce
 
     def _answer(self, i: int, reply: ReadReply) -> None:
         r = reply.client, reply.nonce

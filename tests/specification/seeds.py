@@ -73,15 +73,17 @@ def check_world(world: tuple[int, Campaign]) -> Checked:
 
 def run_worlds(worlds: Sequence[tuple[int, Campaign]], jobs: int) -> bool:
     """Print each world that fails or is not checked, and a summary. Return whether all is well."""
-    verdicts, steps, failed = Counter[Verdict](), Counter[str](), 0
+    verdicts, steps, failed, chains = Counter[Verdict](), Counter[str](), 0, 0
     for (seed, campaign), checked in zip(worlds, spread(check_world, worlds, jobs, 1), strict=True):
         verdicts[checked.verdict] += 1
         steps += checked.steps
+        chains += checked.outcome.happened.get("chain undone", 0)
         failed += bool(checked.failures)
         remarks = checked.failures + [f"not checked: {checked.reason}"] * (checked.verdict is Verdict.NOT_CHECKED)
         if remarks:
             print(campaign.command(seed), *remarks, sep="\n  ", flush=True)
     print("steps:", ", ".join(f"{name} {steps[name]}" for name in STEPS))
+    print(f"chains of tentative batches undone: {chains}")
     print(f"{len(worlds)} worlds, {failed} failed;", ", ".join(f"{one.value}: {verdicts[one]}" for one in Verdict))
     return not failed and verdicts[Verdict.CONFORMS] > 0
 

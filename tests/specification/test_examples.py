@@ -53,6 +53,8 @@ def a_read_after_a_write() -> Run:
     run.hear(reads.promised, LIAR, 1)
     run.take(reads.accept_reply, 1)
     run.take(reads.begin_read, "r")
+    for i in 0, 1:
+        run.take(reads.receive_read, i, "r")
     assert not run.take_if_allowed(reads.answer_read, 1, "r", 0, 0)
     run.take(reads.execute_for_good, 1, 1)
     run.take(reads.answer_read, 0, "r", 1, 2)

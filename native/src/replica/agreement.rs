@@ -148,43 +148,25 @@ impl Replica {
         Ok(())
     }
 
-    /// `normal_case.may_be_undone` (TENT-2).
-    pub fn may_be_undone(&self, number: u64, batch: &Batch) -> bool {
-        number % self.python.settings.checkpoint_interval != 0
-            && !batch.requests.is_empty()
-            && batch.requests.iter().all(|request| request.session != 0)
-    }
-
     /// `normal_case.release_commits` (COM-3).
-    pub fn release_commits(&mut self, py: Python<'_>) -> Turn<()> {
-        let Some((number, digest)) = self.state.held_commits.last().copied() else { return Ok(()) };
-        if !self.can_wait(py, number, &digest)? {
-            self.send_commits();
-            return Ok(());
+    pub fn release_commits(&mut self) {
+        let Some((number, digest)) = self.state.held_commits.last().copied() else { return };
+        if !self.can_wait(number, &digest) {
+            return self.send_commits();
         }
         let state = &mut self.state;
         let due = *state.commits_due.get_or_insert(state.now + self.python.settings.commit_delay);
         if state.now >= due {
             self.send_commits();
         }
-        Ok(())
     }
 
     /// `normal_case.can_wait`.
-    fn can_wait(&mut self, py: Python<'_>, number: u64, digest: &Digest) -> Turn<bool> {
+    fn can_wait(&self, number: u64, digest: &Digest) -> bool {
         let state = &self.state;
-        let Some(tentative) = &state.tentative else { return Ok(false) };
-        if self.is_read() || state.last_announced.is_some() || number != state.log.highest_proposed {
-            return Ok(false);
-        }
-        if tentative.number == number {
-            return Ok(tentative.batch.digest == *digest);
-        }
-        if tentative.number + 1 != number {
-            return Ok(false);
-        }
-        let batch = self.batch(py, digest)?;
-        Ok(batch.is_some_and(|batch| self.may_be_undone(number, &batch)))
+        let is_answered =
+            state.tentative.back().is_some_and(|last| (last.number, &last.batch.digest) == (number, digest));
+        is_answered && !self.is_read() && state.last_announced.is_none() && number == state.log.highest_proposed
     }
 
     /// `normal_case.send_commits`.

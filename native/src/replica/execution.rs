@@ -102,7 +102,10 @@ impl Replica {
                 return Ok(());
             }
             let slot = self.known_slot(number);
-            let Some(decided) = slot.decided else { return self.execute_tentatively(py, number) };
+            let Some(decided) = slot.decided else {
+                while self.execute_tentatively(py)? {}
+                return Ok(());
+            };
             let Some(batch) = self.batch(py, &decided)? else { return self.leave(py) };
             let is_before_checkpoint = number % self.python.settings.checkpoint_interval == 0;
             if is_before_checkpoint && self.state.hashing.is_some() {
@@ -112,9 +115,10 @@ impl Replica {
             if batch.requests.is_empty() {
                 return self.ask(py, |known| &known.execute_ready).map(|_| ());
             }
-            match self.state.tentative.take() {
-                Some(tentative) if tentative.batch.digest == batch.digest && tentative.view == self.state.view => {
-                    if self.python.settings.batches_in_flight == 1 {
+            match self.state.tentative.front().map(|first| (first.batch.digest, first.view)) {
+                Some(first) if first == (batch.digest, self.state.view) => {
+                    let tentative = self.state.tentative.pop_front().expect("it was there a moment ago");
+                    if self.python.settings.batches_in_flight <= self.state.tentative.len() as u64 + 1 {
                         self.state.pace.busy_until = self.state.now; // `slow_primary.confirmed`
                     }
                     self.finish(py, number, &batch, &tentative.executions)?;
@@ -125,37 +129,42 @@ impl Replica {
                     self.answer(py, &batch, &executions, false)?;
                     self.finish(py, number, &batch, &executions)?;
                 }
-                other => {
-                    self.state.tentative = other;
-                    return self.ask(py, |known| &known.execute_ready).map(|_| ());
-                }
+                _ => return self.ask(py, |known| &known.execute_ready).map(|_| ()),
             }
         }
     }
 
     /// `execution.execute_tentatively` (TENT-1).
-    fn execute_tentatively(&mut self, py: Python<'_>, number: u64) -> Turn<()> {
-        if self.state.tentative.is_some()
-            || !self.python.settings.is_tentative
+    fn execute_tentatively(&mut self, py: Python<'_>) -> Turn<bool> {
+        let (number, view) = (self.state.last_run() + 1, self.state.view);
+        if !self.python.settings.is_tentative
+            || self.state.tentative.back().is_some_and(|last| last.view != view)
+            || !self.find_slot(py, number)?
             || !self.has_come(number, Phase::Prepared)
         {
-            return Ok(());
+            return Ok(false);
         }
         let digest = self.known_slot(number).digest.expect("what is prepared has a digest");
-        let Some(batch) = self.batch(py, &digest)? else { return Ok(()) };
+        let Some(batch) = self.batch(py, &digest)? else { return Ok(false) };
         if !self.may_be_undone(number, &batch) || self.state.attempts.are_wary(py, number)? {
-            return Ok(());
+            return Ok(false);
         }
         if !self.is_ordinary(py, number, &batch)? {
-            return self.ask(py, |known| &known.execute_ready).map(|_| ());
+            return self.ask(py, |known| &known.execute_ready).map(|_| false);
         }
         let Some(executions) = self.try_batch(py, number, &batch)? else { return self.leave(py) };
         self.note_execution(number);
         self.trace("executed-tentatively", number, digest);
         self.answer(py, &batch, &executions, true)?;
-        let view = self.state.view;
-        self.state.tentative = Some(Tentative { number, batch, view, executions, python: None });
-        Ok(())
+        self.state.tentative.push_back(Tentative { number, batch, view, executions, python: None });
+        Ok(true)
+    }
+
+    /// `execution.may_be_undone` (TENT-2).
+    fn may_be_undone(&self, number: u64, batch: &Batch) -> bool {
+        number % self.python.settings.checkpoint_interval != 0
+            && !batch.requests.is_empty()
+            && batch.requests.iter().all(|request| request.session != 0)
     }
 
     /// Whether all requests of a batch are new ones of open sessions, of clients that may change what they like. Python
@@ -275,7 +284,7 @@ impl Replica {
         let seed = Sha256::new().chain_update(self.state.seed).chain_update(number.to_be_bytes());
         self.state.seed = seed.chain_update(batch.digest).finalize().into();
         self.state.promised = self.state.promised.max(number);
-        self.state.changed_at = number;
+        self.python.objects.was_written.set(py, i64::from(!self.python.objects.has_tracker));
         if self.service_deadline(py)?.is_some_and(|deadline| deadline <= self.state.time.now) {
             self.limit_nesting(py)?;
             let context = self.context(py, &[], number, None)?;
@@ -285,7 +294,11 @@ impl Replica {
         }
         self.state.deadline = None;
         self.state.first_position = 0;
-        batch.requests.iter().map(|request| self.execute_request(py, number, request)).collect()
+        let executions = batch.requests.iter().map(|request| self.execute_request(py, number, request)).collect();
+        if self.python.objects.was_written.left(py) != 0 {
+            self.state.changed_at = number;
+        }
+        executions
     }
 
     /// `guard.next_deadline`. It depends on the service's state, so it is asked for once until something is executed.

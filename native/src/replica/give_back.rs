@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyDict, PyList, PySet, PyTuple};
+use pyo3::types::{IntoPyDict, PyBytes, PyDict, PyList, PySet, PyTuple};
 
 use super::batch::Request;
 use super::effects::{Effect, Record, Trace};
@@ -60,7 +60,9 @@ impl Replica {
         self.write_timers(py, &state.timers)?;
         self.write_pace(py, &state.pace)?;
         self.write_reach(py, &state.reach)?;
-        set!(core, tentative, self.tentative_in_python(py, state.tentative, &state.log)?);
+        let tentative = state.tentative.into_iter().map(|one| self.tentative_in_python(py, one, &state.log));
+        set!(core, tentative, PyList::new(py, tentative.collect::<PyResult<Vec<_>>>()?)?);
+        set!(core, proposed_at, state.proposed_at);
         set!(self.python.objects.log.bind(py), highest_proposed, state.log.highest_proposed);
         if state.waiting_is_changed {
             self.write_waiting(py, &state.waiting)?;
@@ -167,11 +169,11 @@ impl Replica {
         }
         refill(&get!(into, agreements), &pace.agreements)?;
         set!(into, proposed, pace.proposed);
-        let pending = PyDict::new(py);
-        for (client, gap) in pace.pending_gaps.iter() {
-            pending.set_item(PyBytes::new(py, client), gap)?;
-        }
-        set!(into, pending_gaps, pending);
+        let by_client = |times: &Ordered<Digest, i64>| {
+            times.iter().map(|(client, time)| (PyBytes::new(py, client), *time)).into_py_dict(py)
+        };
+        set!(into, pending_gaps, by_client(&pace.pending_gaps)?);
+        set!(into, overruns, by_client(&pace.overruns)?);
         set!(into, shown, write_ordered(py, &pace.shown)?);
         set!(into, hurried, pace.hurried);
         set!(into, is_slow, pace.is_slow);
@@ -195,13 +197,7 @@ impl Replica {
         Ok(())
     }
 
-    fn tentative_in_python<'py>(
-        &self,
-        py: Python<'py>,
-        tentative: Option<Tentative>,
-        log: &Log,
-    ) -> PyResult<Object<'py>> {
-        let Some(tentative) = tentative else { return Ok(py.None().into_bound(py)) };
+    fn tentative_in_python<'py>(&self, py: Python<'py>, tentative: Tentative, log: &Log) -> PyResult<Object<'py>> {
         if let Some(python) = tentative.python {
             return Ok(python.into_bound(py));
         }

@@ -6,7 +6,7 @@ use pyo3::types::{PyBytes, PyList, PyTuple};
 use super::meter::Meter;
 use super::waiting::Limits;
 use crate::execution::Execution;
-use crate::headroom::{Budget, Headroom};
+use crate::headroom::{Budget, Flag, Headroom};
 use crate::python::{dict, get, number, Object};
 use crate::redis::HotCommands;
 use crate::wire::Digest;
@@ -131,6 +131,9 @@ pub struct Objects {
     pub execution: Option<Py<Execution>>,
     pub headroom: Headroom,
     pub budget: Option<Budget>,
+    /// `Tracker.was_written`. The service sets it only if it has a tracker.
+    pub was_written: Flag,
+    pub has_tracker: bool,
     pub meter: Meter,
     pub log: Py<PyAny>,
     pub waiting: Py<PyAny>,
@@ -217,6 +220,8 @@ impl Objects {
         let budget = get!(hooks, request_budget);
         Ok(Objects {
             budget: (!budget.is_none()).then(|| Budget::of(&budget)).transpose()?,
+            was_written: Flag::of(&get!(get!(get!(core, awaits), tracker), was_written))?,
+            has_tracker: !get!(hooks, read_tracker).is_none(),
             commands: get!(hooks, compiled).cast_into().ok().map(Bound::unbind),
             execution: get!(hooks, execution).cast_into().ok().map(Bound::unbind),
             service: service.unbind(),

@@ -27,6 +27,7 @@ pub struct WaitingRead {
     /// The size of its frame.
     size: usize,
     until: i64,
+    must_reflect: u64,
 }
 
 impl Replica {
@@ -54,7 +55,8 @@ impl Replica {
             return Ok(false);
         }
         let (client, payload) = (*read.client, Bytes::copy_from_slice(payload));
-        self.state.reads.push(WaitingRead { client, nonce: read.nonce, payload, size, until });
+        let must_reflect = self.state.promised;
+        self.state.reads.push(WaitingRead { client, nonce: read.nonce, payload, size, until, must_reflect });
         Ok(true)
     }
 
@@ -63,14 +65,29 @@ impl Replica {
         self.state.reads_in_python > 0 || !self.state.reads.is_empty()
     }
 
+    /// `reads.can_be_answered`.
+    pub fn can_answer_reads(&self, py: Python<'_>) -> PyResult<bool> {
+        let state = &self.state;
+        if state.changed_at > state.last_executed {
+            return Ok(false);
+        }
+        if state.reads_in_python > 0 {
+            return Ok(!call!(self.python.objects.reads.bind(py), next_client, state.last_executed).is_none());
+        }
+        Ok(state.reads.first().is_some_and(|oldest| oldest.must_reflect <= state.last_executed))
+    }
+
     /// `reads.settle`; false: Python has to do it.
     pub fn settle_reads(&mut self, py: Python<'_>) -> PyResult<bool> {
         let state = &self.state;
         if state.reads_in_python > 0 || state.reads.iter().any(|read| read.until <= state.now) {
             return Ok(false);
         }
-        if state.reads.is_empty() || state.last_executed < state.promised {
+        if !self.can_answer_reads(py)? {
             return Ok(true);
+        }
+        if state.reads.iter().any(|read| read.must_reflect > state.last_executed) {
+            return Ok(false); // only some can be answered
         }
         let Some(replies) = self.answers(py)? else { return Ok(false) };
         let mut effects = Vec::with_capacity(replies.len());
@@ -135,7 +152,8 @@ impl Replica {
     pub fn give_back_reads(&mut self, py: Python<'_>, into: &Object<'_>) -> PyResult<()> {
         for read in std::mem::take(&mut self.state.reads) {
             let message = self.python.known.decode.bind(py).call1((PyBytes::new(py, &read.payload),))?;
-            let waiting = self.python.tuple(py, &self.python.known.waiting_read, (message, read.size, read.until))?;
+            let fields = (message, read.size, read.until, read.must_reflect);
+            let waiting = self.python.tuple(py, &self.python.known.waiting_read, fields)?;
             call!(into, add, waiting);
         }
         Ok(())

@@ -13,6 +13,9 @@ use super::{Replica, Turn};
 use crate::python::{dict, get};
 use crate::wire::{self, Digest, PRE_PREPARE};
 
+/// `normal_case.SPACED_BATCHES_MAX`.
+const SPACED_BATCHES_MAX: u64 = 24;
+
 impl Replica {
     /// `normal_case.on_request`, for a request of an open session; false: Python has to look at it.
     pub fn on_request(
@@ -133,10 +136,23 @@ impl Replica {
 
     /// `normal_case.has_room`.
     fn has_room(&self) -> bool {
-        let (next, interval) = (self.state.next_sequence_number, self.state.interval);
-        let filling = interval.filled_until.saturating_sub(interval.filled_after.max(self.state.last_executed));
+        self.next_proposal_at().is_some_and(|due| due <= self.state.now)
+    }
+
+    /// `normal_case.next_proposal_at`.
+    pub fn next_proposal_at(&self) -> Option<i64> {
+        let (state, next) = (&self.state, self.state.next_sequence_number);
+        let filling = state.interval.filled_until.saturating_sub(state.interval.filled_after.max(state.last_executed));
         // No subtraction: a primary may have executed numbers that it has not given out itself.
-        self.is_in_window(next) && next <= self.state.last_executed + filling + self.python.settings.batches_in_flight
+        let last_at_once = state.last_executed + filling + self.python.settings.batches_in_flight;
+        if !self.is_in_window(next) {
+            None
+        } else if next <= last_at_once {
+            Some(state.now)
+        } else {
+            (state.spacing > 0 && next <= last_at_once + SPACED_BATCHES_MAX)
+                .then_some(state.proposed_at + state.spacing)
+        }
     }
 
     /// `replica.may_order_tick`.
@@ -170,6 +186,7 @@ impl Replica {
     fn propose_batch(&mut self, py: Python<'_>, number: u64, requests: Vec<Arc<Request>>) -> Turn<()> {
         let time = self.state.wall as u64;
         self.state.next_sequence_number = number + 1;
+        self.state.proposed_at = self.state.now;
         self.slot(py, number)?;
         let digest = batch_digest(time, requests.iter().map(|request| &request.digest));
         let batch = Arc::new(Batch::new(digest, time, requests));

@@ -31,11 +31,11 @@ impl Replica {
         if self.state.keys_due.is_some_and(|due| self.state.now >= due) {
             self.ask(py, |known| &known.settle_keys)?;
         }
+        self.reconsider_parked();
+        self.conclude(py)?;
         if self.proposal_due().is_some_and(|due| self.state.now >= due) {
             return self.leave(py);
         }
-        self.reconsider_parked();
-        self.conclude(py)?;
         self.restate(py)?;
         if self.has_to_leave_view() {
             return self.leave(py);
@@ -79,7 +79,8 @@ impl Replica {
             None => None,
         };
         let ring = (timers.timed != super::state::Timed::Nothing).then(|| self.rings_at());
-        let reads = (self.is_read() && state.last_executed >= state.promised).then_some(state.now);
+        let reads = self.can_answer_reads(py)?.then_some(state.now);
+        let proposal = self.next_proposal_at().filter(|_| self.is_primary() && !state.waiting.ready.is_empty());
         let parked = state.parked.iter().filter_map(|number| state.log.slots[number].parked.as_ref()?.reconsider_at);
         let others = [
             state.keys_due,
@@ -88,6 +89,7 @@ impl Replica {
             ring,
             self.proposal_due(),
             self.pass_on_at(),
+            proposal,
             reads,
             self.awaits_due(py)?,
             tick,
@@ -132,7 +134,8 @@ impl Replica {
                 break;
             }
         }
-        self.release_commits(py)
+        self.release_commits();
+        Ok(())
     }
 
     /// Whether `replica.order_tick` would order a batch without requests.

@@ -157,6 +157,7 @@ pub struct Pace {
     /// Number, client and the beginning of the wait.
     pub ordered: Vec<(u64, Digest, i64)>,
     pub gaps: Ordered<Digest, VecDeque<i64>>,
+    pub overruns: Ordered<Digest, i64>,
     pub agreements: VecDeque<i64>,
     pub proposed: Option<(u64, i64)>,
     pub pending_gaps: Ordered<Digest, i64>,
@@ -224,7 +225,8 @@ pub struct State {
     pub view: u64,
     pub last_executed: u64,
     pub next_sequence_number: u64,
-    pub tentative: Option<Tentative>,
+    pub tentative: VecDeque<Tentative>,
+    pub proposed_at: i64,
     /// Number and digest of the COMMITs that are not sent yet.
     pub held_commits: Vec<(u64, Digest)>,
     pub commits_due: Option<i64>,
@@ -240,6 +242,8 @@ pub struct State {
     pub timers: Timers,
     /// `Core.network`. Only Python changes it.
     pub network: Estimate,
+    /// `Links.spacing`. Only Python changes it.
+    pub spacing: i64,
 
     pub time: AgreedTime,
     pub seed: Digest,
@@ -295,5 +299,12 @@ pub struct State {
 impl State {
     pub fn is_waiting(&self, request: &Request) -> bool {
         self.waiting.entries.get(&request.key()).is_some_and(|held| held.digest == request.digest)
+    }
+}
+
+impl State {
+    /// `Core.last_run`.
+    pub fn last_run(&self) -> u64 {
+        self.last_executed + self.tentative.len() as u64
     }
 }

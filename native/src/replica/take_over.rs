@@ -107,6 +107,8 @@ impl Replica {
             last_executed: read!(core, last_executed),
             next_sequence_number: read!(core, next_sequence_number),
             interval: Interval { start, size, filled_after, filled_until },
+            proposed_at: read!(core, proposed_at),
+            spacing: read!(get!(core, links), spacing),
             commits_due: read!(core, commits_due),
             pace: read_pace(self.python.objects.pace.bind(py))?,
             reach: read_reach(self.python.objects.reach.bind(py))?,
@@ -248,27 +250,25 @@ impl Replica {
     }
 
     fn read_tentative(&mut self, py: Python<'_>, state: &mut State) -> PyResult<bool> {
-        let tentative = get!(self.python.objects.core.bind(py), tentative);
-        if tentative.is_none() {
-            return Ok(true);
-        }
-        let Some(batch) = self.decode_batch(&field(&tentative, 1)?)? else { return Ok(false) };
-        let mut executions = Vec::new();
-        for execution in field(&tentative, 3)?.cast::<PyList>()?.iter() {
-            let verdict = field(&execution, 1)?;
-            executions.push(Execution {
-                is_new: field(&verdict, 0)?.extract()?,
-                outcome: field(&verdict, 1)?.extract()?,
-                results: Arc::new(Results { written: Bytes::new(), size: 0 }), // they were told already
+        for tentative in get!(self.python.objects.core.bind(py), tentative).cast::<PyList>()?.iter() {
+            let Some(batch) = self.decode_batch(&field(&tentative, 1)?)? else { return Ok(false) };
+            let mut executions = Vec::new();
+            for execution in field(&tentative, 3)?.cast::<PyList>()?.iter() {
+                let verdict = field(&execution, 1)?;
+                executions.push(Execution {
+                    is_new: field(&verdict, 0)?.extract()?,
+                    outcome: field(&verdict, 1)?.extract()?,
+                    results: Arc::new(Results { written: Bytes::new(), size: 0 }), // they were told already
+                });
+            }
+            state.tentative.push_back(Tentative {
+                number: field(&tentative, 0)?.extract()?,
+                batch,
+                view: field(&tentative, 2)?.extract()?,
+                executions,
+                python: Some(tentative.unbind()),
             });
         }
-        state.tentative = Some(Tentative {
-            number: field(&tentative, 0)?.extract()?,
-            batch,
-            view: field(&tentative, 2)?.extract()?,
-            executions,
-            python: Some(tentative.unbind()),
-        });
         Ok(true)
     }
 }
@@ -407,6 +407,7 @@ fn read_pace(pace: &Object<'_>) -> PyResult<Pace> {
         busy_until: number!(pace, busy_until),
         worked_until: number!(pace, worked_until),
         shown: read_ordered(&dict!(pace, shown))?,
+        overruns: read_ordered(&dict!(pace, overruns))?,
         began: number!(pace, began),
         hurried: number!(pace, hurried),
         is_slow: read!(pace, is_slow),

@@ -3,6 +3,7 @@
 use pyo3::prelude::*;
 use pyo3::types::PySet;
 
+use crate::headroom::Flag;
 use crate::python::{get, Object};
 
 /// `tracking.EVERYTHING`, `tracking.KEY_SET` and `tracking.UNTRACKED`.
@@ -15,6 +16,7 @@ pub struct Tracker {
     reads: Py<PySet>,
     watched: Py<PySet>,
     changed: Py<PySet>,
+    was_written: Flag,
 }
 
 impl Tracker {
@@ -28,6 +30,7 @@ impl Tracker {
             reads: get!(tracker, reads).cast_into()?.unbind(),
             watched: get!(tracker, watched).cast_into()?.unbind(),
             changed: get!(tracker, changed).cast_into()?.unbind(),
+            was_written: Flag::of(&get!(tracker, was_written))?,
         })
     }
 
@@ -45,13 +48,16 @@ impl Tracker {
 
     pub fn change(&self, dependency: i64) {
         let watched = self.bind(&self.watched);
+        self.was_written.set(watched.py(), 1);
         if !watched.is_empty() && watched.contains(dependency).unwrap_or(true) {
             self.add(&self.changed, dependency);
         }
     }
 
     pub fn change_key(&self, key: &[u8]) {
-        if !self.bind(&self.watched).is_empty() {
+        let watched = self.bind(&self.watched);
+        self.was_written.set(watched.py(), 1);
+        if !watched.is_empty() {
             self.change(crc32fast::hash(key).into());
         }
     }

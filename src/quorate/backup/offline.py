@@ -23,7 +23,7 @@ from quorate.backup.latest_members import Absent, latest_members, read_log, whol
 from quorate.backup.live import Progress, Result, Tell
 from quorate.backup.replay import first_tables
 from quorate.backup.supplement import Ordered, Supplement, Tail
-from quorate.backup.tail import batches_above, highest_known, highest_signed, of_kind
+from quorate.backup.tail import batches_above, highest_known, highest_signed, last_in_progress, of_kind
 from quorate.backup.trust import authorities_in
 from quorate.backup.witnesses import Log, witnesses_needed
 from quorate.config import SETTING_CLASSES, ClusterConfiguration
@@ -82,13 +82,10 @@ class _Kept(NamedTuple):
         """Whether the log has all of the replica's votes. A recovering replica knows only what peers sent it."""
         return self.has_run and not self.log.is_recovering and not self.is_outdated
 
-    def is_witness(self, checkpoint: int, last: int) -> bool:
-        """Whether a backup from *checkpoint* to *last* covers all of this replica's votes.
-
-        A log whose end was zeroed looks whole, so what the replica executed is compared too. It executes a batch
-        before its vote is on disk, and answers afterwards: one batch more is usual after a crash. But all batches
-        before that one had committed (TENT-1)."""
-        return self.has_its_votes and self.log.is_covered_by(checkpoint, last) and self.executed <= last + 1
+    def is_witness(self, checkpoint: int, last: int, in_progress: int) -> bool:
+        """Whether a backup from *checkpoint* to *last* covers all of this replica's votes. A log whose end was zeroed
+        looks whole, so what the replica executed is compared with `last_in_progress`."""
+        return self.has_its_votes and self.log.is_covered_by(checkpoint, last) and self.executed <= in_progress
 
 
 class _Base(NamedTuple):
@@ -221,7 +218,7 @@ def last_batch_of(replica: ReplicaFolder) -> int | None:
         return None
     checkpoint = max(replica.configuration.first_checkpoint[0], kept.log.stable)
     logged = checkpoint + sum(1 for _ in batches_above(checkpoint, log.records))
-    return max(logged, kept.executed - 1)  # see `_Kept.is_witness`
+    return logged if kept.executed <= last_in_progress(logged, log.records) else kept.executed - 1
 
 
 class _UnusableState(Exception):
@@ -452,7 +449,9 @@ def _tail_of(checkpoint: int, kept: Sequence[_Kept], absent: Sequence[Absent]) -
         Ordered(batch.data, skipped.get(Batch(number, batch.digest), False))
         for number, batch in enumerate(batches_above(checkpoint, records), checkpoint + 1)
     )
-    witnesses = [one.replica.replica_id for one in kept if one.is_witness(checkpoint, checkpoint + len(batches))]
+    last = checkpoint + len(batches)
+    in_progress = last_in_progress(last, records)
+    witnesses = [one.replica.replica_id for one in kept if one.is_witness(checkpoint, last, in_progress)]
     witnesses += (one.replica.replica_id for one in absent if one.is_witness(records))
     notes = tuple(one.notes for one in kept if one.notes)
     return Tail(batches, () if _may_have_forked(kept) else tuple(sorted(witnesses)), highest_known(records), notes)
@@ -461,9 +460,10 @@ def _tail_of(checkpoint: int, kept: Sequence[_Kept], absent: Sequence[Absent]) -
 def _lost_ends(checkpoint: int, tail: Tail, kept: Sequence[_Kept]) -> Iterator[str]:
     """Remarks on replicas that executed more than the backup and their own log hold."""
     last = checkpoint + len(tail.batches)
+    in_progress = last_in_progress(last, [record for one in kept for record in one.log.records])
     for one in kept:
         if one.has_its_votes and one.executed > max(last, highest_known(one.log.records)):
-            why = "that is usual after a crash" if one.is_witness(checkpoint, last) else "the log has lost its end"
+            why = "that is usual after a crash" if one.executed <= in_progress else "the log has lost its end"
             yield f"{one.replica.path}: this replica executed batch {one.executed}, which is not in its log: {why}"
 
 

@@ -1,6 +1,6 @@
 """The batches above a checkpoint that may have been acknowledged, from the records of stopped replicas. Pure.
 
-A client believes a result only after a quorum has prepared its batch, and after all batches before it have committed
+A client believes a result only after a quorum has prepared its batch, and has prepared or decided all batches before it
 (TENT-1). Any n - quorum + 1 replicas, f + 1 of 3f + 1, include one of that quorum, but perhaps only one. So one claim
 is enough. Where claims differ, that of the highest view is taken: once a quorum has prepared a batch, no later view
 prepares another one for its number. Nothing behind a gap was acknowledged.
@@ -24,6 +24,7 @@ from quorate.messages.records import (
     CheckpointRecord,
     DecidedRecord,
     PreparedRecord,
+    PrePreparedRecord,
     Record,
     StableRecord,
     ViewRecord,
@@ -51,6 +52,16 @@ def batches_above(checkpoint: int, records: Sequence[Record]) -> Iterator[OpenBa
         if batch.digest != digests[number]:
             raise BackupRefused(f"a folder holds another batch than the one it names for sequence number {number}")
         yield batch
+
+
+def last_in_progress(last: int, records: Sequence[Record]) -> int:
+    """Return the last batch that a replica may have executed but not answered, if *records* have votes up to *last*.
+
+    A replica executes a batch before its vote is on disk, and answers afterwards. So a crash leaves a trace of the next
+    batch, and of those behind it that were proposed (TENT-1). A trace of a later one shows a log that has lost its end.
+    """
+    proposed = {record.sequence_number for record in of_kind(PrePreparedRecord, records)}
+    return next(number for number in count(last + 1) if number + 1 not in proposed)
 
 
 def highest_known(records: Sequence[Record]) -> int:

@@ -22,6 +22,7 @@ from quorate.client.awaits import Awaits
 from quorate.client.backups import BackupQuestions, Pieces
 from quorate.client.clean_ups import wait_for_clean_ups
 from quorate.client.coalescer import Coalescer
+from quorate.client.distance import Distance
 from quorate.client.following import look_when_cut_off, write_down
 from quorate.client.inspection import Inspections
 from quorate.client.large_answers import LargeAnswers
@@ -45,7 +46,6 @@ from quorate.errors import AuthenticationFailed, ClusterReplaced, MalformedMessa
 from quorate.errors import ClusterUnreachable as ClusterUnreachable
 from quorate.folders.folder import client_folder_of, is_behind, load_client
 from quorate.messages.codec import decode, decode_envelope
-from quorate.messages.proofs import Complaint
 from quorate.messages.protocol import SEPARATE_BYTES, BackupPieces, Inspection, Reply
 from quorate.messages.reads import ADVICE_NONCE, ReadReply
 from quorate.messages.tree import Path
@@ -106,12 +106,14 @@ class AsyncClient:
         self._pacing = Pacing(configuration, self._replicas.progress)
         self.inspections = Inspections(self._authenticator, self._replicas)
         self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self.inspections.ask)
+        self._distance = Distance(self._replicas.round_trips, self.inspections.ask, self._pacing)
         self._backups = BackupQuestions(self._authenticator, self._replicas)
         self.access: Final = Administration(self._make_solo_session)
         """Administrative operations, such as adding and revoking clients. `quorate client` uses them."""
         self._mailbox = self._make_mailbox()
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
+        self._coalescer.spacing = self._distance.spacing_if_slow
         self._receipts = Receipts(configuration, self._make_solo_session, self.inspections, reach)
         reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing, self._may_probe)
         self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self.inspections.ask)
@@ -309,6 +311,7 @@ class AsyncClient:
         self._coalescer.recall()
         self._queries.recall(microseconds_now())
         self._upgrade.close()
+        self._distance.reset()
         configuration = self.configuration = replace(configuration, clients=present.clients)
         self._asks_directly = configuration.settings.read_only_path
         self._authenticator.follow(configuration)
@@ -357,6 +360,11 @@ class AsyncClient:
         return self._coalescer.advice.limit(microseconds_now()) is not None
 
     @property
+    def has_long_links(self) -> bool:
+        """Whether requests are known to travel between distant sites. The first use starts to find that out."""
+        return not self._is_closed and self._distance.spacing() > 0
+
+    @property
     def outvoted(self) -> dict[int, int]:
         """Number of replies from each replica that contradicted the quorum, in this configuration. Up to four requests
         a second are sampled.
@@ -380,6 +388,7 @@ class AsyncClient:
         """Close the links. Operations that are in progress fail with RequestFailed."""
         self._is_closed = True
         self._upgrade.close()
+        self._distance.close()
         self._awaits.close()
         self._queries.close()
         self._coalescer.close()
@@ -463,15 +472,6 @@ class AsyncClient:
     def _solo_sessions(self) -> list[SoloSession]:
         return self.access.sessions + self._receipts.sessions
 
-    def _complain(self, outvoted: set[int]) -> None:
-        """Report outvoted replicas to the cluster, for `quorate doctor`, if the state format supports complaints."""
-        forms = self._authenticator.forms
-        if outvoted and not forms.may_complain and forms.when_costly is not None:
-            forms.when_costly()  # check whether the cluster was upgraded
-        for accused in outvoted if forms.may_complain else ():
-            for replica_id in self.connected:
-                self.inspections.send(replica_id, Complaint(self._authenticator.client_id, accused))
-
     def _refused(self, error: RequestRefused | None) -> None:
         self._coalescer.refuse(error)
         self._receipts.is_replaced = isinstance(error, ClusterReplaced)
@@ -528,7 +528,7 @@ class AsyncClient:
         if isinstance(message, Reply):
             if self._coalescer.audit.awaits(message):
                 self._authenticator.open(frame)
-                self._complain(self._coalescer.audit.receive(message))
+                self.inspections.complain(self._coalescer.audit.receive(message))
             if self._coalescer.awaits(message):
                 verified = self._authenticator.open(frame)
                 assert isinstance(verified, Reply)

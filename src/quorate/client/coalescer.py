@@ -2,7 +2,8 @@
 
 Operations queue while all sessions are busy. With a free session, they are sent in the next event loop iteration; after
 a large request, once its callers stop submitting more. A small batch waits briefly for a larger request in flight.
-Every queue is bounded, and one timer serves all timeouts.
+On long links more sessions are used, and their requests are evenly spaced (LINK-12). Every queue is bounded, and one
+timer serves all timeouts.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from quorate.client.waiting import (
     time_out,
 )
 from quorate.config import ClusterConfiguration
+from quorate.core.estimates import SENDS_PER_ROUND_TRIP
 from quorate.errors import (
     CallAborted,
     ClusterReplaced,
@@ -62,6 +64,8 @@ _HOLD_MICROSECONDS: Final = 10_000
 """Maximum time that a small batch waits for a larger request in flight, so that their callers merge. A request costs
 the replicas as much as dozens of operations, and an uneven split would otherwise persist.
 """
+_SPACED_SESSIONS: Final = SENDS_PER_ROUND_TRIP + 2
+"""Number of sessions on long links, where a request takes a little more than a round trip."""
 
 
 Launch = Callable[[tuple[int, int, int], int, bool, Sequence[Waiting]], bool]
@@ -118,6 +122,8 @@ class Coalescer:
         """The native reply verifier and counter. If None, all replies are handled in Python."""
         self.launch: Launch | None = None
         """The native sender, which also delivers results to callers. If None, Python does both."""
+        self.spacing: Callable[[], int] = int
+        """Returns the pause between two requests on long links, or else 0."""
         self._limits = limits
         self._reach = reach
         """Reports the connected replicas, for timeout messages."""
@@ -327,9 +333,21 @@ class Coalescer:
                 self._begin(lane, now)
 
     def _held_until(self) -> int:
-        """Return the time until which the queue is held behind a larger request in flight, or 0."""
-        larger = [lane.begun_at for lane in self._lanes if len(lane.carried) > len(self._queue)]
+        """Return the time until which the queue is held behind a request in flight, or 0. Unless the links are long,
+        only a larger one holds it."""
+        busy = [lane for lane in self._lanes if lane.carried]
+        if busy and (spacing := self.spacing()):
+            return max(lane.begun_at for lane in busy) + spacing
+        larger = [lane.begun_at for lane in busy if len(lane.carried) > len(self._queue)]
         return max(larger) + _HOLD_MICROSECONDS if larger else 0
+
+    def _concurrency(self) -> int:
+        """Return how many requests may be in flight. Large ones fill a long link without further sessions."""
+        sessions = self._limits.sessions
+        if len(self._lanes) >= sessions > 1 and self.spacing():
+            size = sum(len(waiting.operation) for lane in self._lanes for waiting in lane.carried)
+            sessions = max(sessions, _SPACED_SESSIONS if size < _LARGE_BYTES else 0)
+        return min(sessions, self._sessions_max)  # one more would close a session that is in use
 
     def _begin(self, lane: _Lane, now: int) -> None:
         """Send the operations assigned to a session as one request."""
@@ -361,13 +379,13 @@ class Coalescer:
         """Return an idle session, preferring one that is already open. Sessions open one at a time: before state format
         4, a later opening makes an earlier one stale."""
         free = [lane for lane in self._lanes if lane.session.is_idle or self._desert(lane)]
-        if len(self._lanes) - len(free) >= self._sessions_max:  # one more would close a session that is in use
+        if len(self._lanes) - len(free) >= self._concurrency():
             return None
         free = [lane for lane in free if lane in self._lanes[: self._sessions_max]]
         ready = next((lane for lane in free if not lane.session.needs_opening(now)), None)
         if ready is not None or any(lane.session.is_opening for lane in self._lanes):
             return ready
-        if not free and len(self._lanes) < self._limits.sessions:
+        if not free:
             free.append(_Lane(self._make_session()))
             self._lanes += free
         return free[0] if free else None

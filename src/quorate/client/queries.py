@@ -5,6 +5,9 @@ operation waits for a timer only if no quorum answers it.
 
 While this client has a write in flight, its reads are ordered too: extra operations in a request cost almost nothing,
 and replicas that are executing seldom agree. Reads are also ordered for a while after replicas have disagreed.
+
+RO-11 On long links a failed READ costs several round trips. So for a while after one, each read is hedged: it is sent
+      both ways, and the first answer counts.
 """
 
 from __future__ import annotations
@@ -23,6 +26,7 @@ from quorate.client.silence import NO_ANSWER, Reach, explain
 from quorate.client.waiting import (
     CLOSED,
     ClientLimits,
+    Receiver,
     Waiting,
     earliest,
     fail_all,
@@ -65,6 +69,29 @@ class _Carried:
         return all(waiting.future.done() for waiting in self.waiting)
 
 
+class _Hedged:
+    """The receiver of a read that is both ordered and sent as a READ. Only the first outcome reaches the caller, who
+    may use the same receiver again."""
+
+    __slots__ = ("_receiver",)
+
+    def __init__(self, receiver: Receiver) -> None:
+        self._receiver: Receiver | None = receiver
+
+    def done(self) -> bool:
+        return self._receiver is None or self._receiver.done()
+
+    def set_result(self, result: bytes, /) -> None:
+        receiver, self._receiver = self._receiver, None
+        if receiver is not None:
+            receiver.set_result(result)
+
+    def set_exception(self, exception: RequestFailed, /) -> None:
+        receiver, self._receiver = self._receiver, None
+        if receiver is not None:
+            receiver.set_exception(exception)
+
+
 class Queries:
     """Sends read-only operations as READs and delivers the results. Those that need ordering go to *coalescer*."""
 
@@ -103,20 +130,28 @@ class Queries:
         self._is_closed = False
 
     def submit(self, submitted: Sequence[Waiting]) -> None:
-        """Start operations that only read; see `AsyncClient.submit`."""
+        """Start operations that only read; see `AsyncClient.submit`. RO-11: they may be hedged."""
+        now = microseconds_now()
         if self._is_closed:
             fail_all(submitted, RequestRefused(CLOSED))
-        elif self._coalescer.is_refused or self._coalescer.is_writing() or not self._pause.is_over(microseconds_now()):
+        elif self._coalescer.is_refused or self._coalescer.is_writing() or not self._pause.is_over(now):
             self._coalescer.enqueue(submitted)
+        elif self._pause.has_failed_lately(now) and self._coalescer.spacing():
+            hedged = [one._replace(future=_Hedged(one.future)) for one in submitted]
+            self._coalescer.enqueue(hedged)
+            self._enqueue(hedged)
         else:
-            offer(self._queue, submitted)
-            deadline = earliest(submitted)
-            if deadline is not None and (self._expiry is None or deadline < self._expiry):
-                self._expiry = deadline
-                self._alarm.set(deadline)
-            self._schedule()
+            self._enqueue(submitted)
             if self._dispatch_handle is not None:
                 self._queue.open(self._expiry)
+
+    def _enqueue(self, submitted: Sequence[Waiting]) -> None:
+        offer(self._queue, submitted)
+        deadline = earliest(submitted)
+        if deadline is not None and (self._expiry is None or deadline < self._expiry):
+            self._expiry = deadline
+            self._alarm.set(deadline)
+        self._schedule()
 
     @property
     def waiting_operations(self) -> int:
@@ -260,7 +295,7 @@ class Queries:
 
     def _have_ordered(self, asked: list[Waiting], now: int) -> None:
         time_out(asked, now, self._why_late)
-        self._coalescer.take_over([waiting for waiting in asked if not waiting.future.done()])
+        self._coalescer.take_over([one for one in asked if not (one.future.done() or isinstance(one.future, _Hedged))])
 
     def _why_late(self) -> str:
         return f"{NO_ANSWER}; {explain(self._reach())}"

@@ -6,6 +6,8 @@ from typing import Final
 
 PAUSE_MAX: Final = 1_000_000
 """Maximum back-off before direct reads are tried again, in microseconds."""
+FAILURE_LASTS: Final = 10_000_000
+"""Time after a failed READ for which others are expected to fail too."""
 
 
 class ReadPause:
@@ -24,6 +26,10 @@ class ReadPause:
     def is_over(self, now: int) -> bool:
         """Whether the read-only path may be tried again."""
         return now >= self._until
+
+    def has_failed_lately(self, now: int) -> bool:
+        """Whether a READ has failed within `FAILURE_LASTS`."""
+        return self._failed_at > 0 and now < self._failed_at + FAILURE_LASTS
 
     def note(self, asked: int, ordered: int, sent: int, now: int) -> None:
         """Update the back-off after a READ of *asked* operations, of which *ordered* fell back to ordering."""

@@ -187,6 +187,10 @@ class Replicas:
         """Return a counter per replica that changes while its link transfers a large frame, and is 0 otherwise."""
         return [0 if dialer.link is None else dialer.link.progress for dialer in self._dialers]
 
+    def round_trips(self) -> list[float | None]:
+        """Return TCP's shortest round trip to each replica in seconds, or None where that is unknown."""
+        return [None if dialer.link is None else dialer.link.round_trip for dialer in self._dialers]
+
     def received(self, replica_id: int) -> int:
         """Bytes received on the current link to a replica."""
         link = self._dialers[replica_id].link if replica_id < len(self._dialers) else None

@@ -14,7 +14,8 @@ class ClientLimits(NamedTuple):
     """A client's concurrency limits."""
 
     sessions: int = 2
-    """Maximum number of concurrent requests, at least one. With more, ordering overlaps execution."""
+    """Maximum number of concurrent requests, at least one. With more, ordering overlaps execution, and a client
+    on long links may use further sessions for small requests."""
     waiting_operations_max: int = 65_536
     waiting_bytes_max: int = 64 << 20
 

@@ -1,7 +1,7 @@
 """Tracks which keys a watch reads, and which of them change afterwards (RO-9).
 
-Tables and stores report to a `Tracker`, which a service exposes as `read_tracker`. It is local to one replica, and
-decides only when a watch runs again, never a result.
+Tables and stores report to a `Tracker`, which a service exposes as `read_tracker`. It is local to one replica. It
+decides when a watch runs again, and tells whether a batch has written anything (RO-2, RO-3).
 
 A dependency is the CRC-32 of a key, present or absent, or one of the constants below. A collision costs one needless
 run.
@@ -9,6 +9,7 @@ run.
 
 from __future__ import annotations
 
+from array import array
 from typing import Final
 from zlib import crc32
 
@@ -17,15 +18,17 @@ EVERYTHING: Final = -1
 KEY_SET: Final = -2
 """The dependency of scans and counts: the set of existing keys."""
 UNTRACKED: Final = -3
-"""The dependency that stands for any state outside tables and stores. It counts as changed after every batch."""
+"""The dependency that stands for any state outside tables and stores. It counts as changed after every write."""
 
 
 class Tracker:
-    """The reads of the running watch, and the changes that concern any watch. Native tables share the three sets."""
+    """The reads of the running watch, and the changes that concern any watch. Native tables share the attributes."""
 
-    __slots__ = ("changed", "reads", "watched")
+    __slots__ = ("changed", "reads", "was_written", "watched")
 
-    def __init__(self) -> None:
+    def __init__(self, was_written: array[int] | None = None) -> None:
+        self.was_written: Final = was_written or array("q", [0])
+        """One number, which each change sets to 1. The core clears it before a batch."""
         self.reads: Final[set[int]] = set()
         """Dependencies read by the running watch, if any."""
         self.watched: Final[set[int]] = set()
@@ -53,11 +56,13 @@ class Tracker:
 
     def change(self, dependency: int) -> None:
         """Invalidate the watches with this dependency."""
+        self.was_written[0] = 1
         if dependency in self.watched:
             self.changed.add(dependency)
 
     def change_key(self, key: object) -> None:
         """Invalidate the watches that read *key*, after a write or deletion."""
+        self.was_written[0] = 1
         if self.watched and isinstance(key, bytes) and (dependency := crc32(key)) in self.watched:
             self.changed.add(dependency)
 

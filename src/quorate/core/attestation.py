@@ -11,6 +11,7 @@ from typing import NamedTuple
 from quorate.core.context import Core
 from quorate.core.normal_case import send_commits
 from quorate.core.state import Mode
+from quorate.core.tables import SessionRow
 from quorate.messages.digests import reply_digest
 from quorate.messages.proofs import Attest, Declined
 from quorate.messages.protocol import REQUESTS_MAX
@@ -43,14 +44,19 @@ def look_up(core: Core, question: Attest) -> Executed | int:
         return Declined.GONE
     if row.sequence_number > core.last_executed:
         send_commits(core)
+    return _executed(row)
+
+
+def _executed(row: SessionRow) -> Executed:
     reply = row.results if isinstance(row.results, bytes) else reply_digest(row.outcome, row.results)
     return Executed(row.request, row.sequence_number, row.time, reply)
 
 
 def stands(core: Core, question: Attest, executed: Executed) -> bool:
-    """Whether the client table still matches *executed*. False after a tentative execution was rolled back."""
+    """Whether the client table still matches *executed*. After a rollback the same batch may have run again at the
+    same number, but behind other batches, and so with other results."""
     row = core.tables.session(question.client, question.session)
-    return _trusts_its_state(core) and row is not None and (row.request, row.sequence_number, row.time) == executed[:3]
+    return _trusts_its_state(core) and row is not None and _executed(row) == executed
 
 
 def _trusts_its_state(core: Core) -> bool:

@@ -15,7 +15,7 @@ client with the most loses its oldest and is notified."""
 DEPENDENCIES_MAX: Final = 131_072
 DEPENDENCIES_GUARANTEED: Final = 8
 """Maximum dependencies per AWAIT once the total has reached `DEPENDENCIES_MAX`. An AWAIT with more is re-evaluated
-after every batch."""
+after every write."""
 _SWEEP_MICROSECONDS: Final = 1_000_000
 
 

@@ -140,8 +140,10 @@ class Core:
         self.mode = Mode.NORMAL
         self.last_executed = 0
         """Every batch up to this number is executed and committed."""
-        self.tentative: Tentative | None = None
-        """The tentatively executed batch after `last_executed`, if any (TENT-1)."""
+        self.tentative: list[Tentative] = []
+        """The batches after `last_executed` that are executed tentatively, in order, all of one view (TENT-1)."""
+        self.proposed_at = 0
+        """When this replica last proposed a batch."""
         self.held_commits: list[Commit] = []
         """The COMMITs of this view that are not sent yet (COM-3)."""
         self.commits_due: int | None = None
@@ -251,6 +253,11 @@ class Core:
     def is_changing_members(self) -> bool:
         """Whether a membership change or STUCK-6 is in progress. The native core leaves everything to Python then."""
         return self.log.border is not None or self.needed_checkpoint > self.last_executed
+
+    @property
+    def last_run(self) -> int:
+        """The last batch that the service has executed, for good or tentatively."""
+        return self.last_executed + len(self.tentative)
 
     @property
     def is_at_border(self) -> bool:

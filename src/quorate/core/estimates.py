@@ -8,12 +8,15 @@ LINK-2  The time for a round trip is 1.5 times the shortest of the last four, an
         trip for each 64 KiB, as TCP needs for a small window. Within one site both are 0.
 LINK-3  A peer can be slow on purpose. So its link counts for at most 16 times the (f + 1)-th slowest link, which is no
         slower than some link to a correct replica. Within one site a liar gains nothing.
+LINK-12 Links are long if the (f + 1)-th slowest has never had a round trip below 15 ms. Load only adds to a round trip,
+        so a busy cluster in one site has no long links. On long links a primary proposes, and a client sends, once in
+        each eighth of that round trip, without waiting for what is in progress.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 BLOCK_BYTES: Final = 64 << 10
@@ -28,6 +31,8 @@ CARRYING_TIMEOUTS: Final = 4
 UNEVEN: Final = 16
 """Maximum ratio of one link's estimate to that of the (f + 1)-th slowest link. It allows round trips of 20 ms and 300
 ms in one cluster."""
+LONG_ROUND_TRIP: Final = 15_000
+SENDS_PER_ROUND_TRIP: Final = 8
 
 
 class Estimate(NamedTuple):
@@ -104,3 +109,14 @@ def believed(measured: Mapping[int, Estimate], faults: int) -> tuple[Estimate, d
         peer: Estimate(*(min(max(own, bound), UNEVEN * bound) for own, bound in zip(estimate, usual, strict=True)))
         for peer, estimate in measured.items()
     }
+
+
+def confirmed_round_trip(round_trips: Iterable[int], faults: int) -> int:
+    """Return the (f + 1)-th longest round trip, which faulty replicas cannot inflate, or 0 if there are too few."""
+    longest = sorted(round_trips, reverse=True)
+    return longest[faults] if len(longest) > faults else 0
+
+
+def spacing_for(round_trip: int) -> int:
+    """LINK-12: return the pause between two batches or requests on links with this round trip; 0 unless it is long."""
+    return round_trip // SENDS_PER_ROUND_TRIP if round_trip >= LONG_ROUND_TRIP else 0

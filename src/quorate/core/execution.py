@@ -1,10 +1,11 @@
 """Execution in sequence order, exactly once (OSDI'99 4.1, 4.2), and tentative execution (OSDI'99 5.1).
 
-TENT-1  A batch that is prepared is executed before it commits, if all batches before it are executed and committed.
-TENT-2  One batch at a time is executed tentatively. It has no request of session 0, since these change the core for
-        good, and no checkpoint follows it.
-TENT-3  A tentative execution stands if its digest is decided for its number, in this view or a later one. It is undone
-        if another digest is decided, or if a state is fetched.
+TENT-1  A batch that is prepared is executed before it commits, if each batch before it has committed, or was executed
+        tentatively in this same view. So tentative batches form a chain.
+TENT-2  A tentative batch has no request of session 0, since these change the core for good, and no checkpoint follows
+        it.
+TENT-3  A tentative execution stands if its digest is decided for its number, in this view or a later one. The whole
+        chain is undone if another digest is decided, if a later batch fails, or if a state is fetched.
 
 The functions from `execute_request` on check and run one request. They change the replicated state and nothing else, as
 a request that was executed tentatively may have to be executed again.
@@ -25,7 +26,7 @@ from quorate.core.effects import CloseLinks
 from quorate.core.guard import raise_if_interrupted, raise_own_trouble
 from quorate.core.log import OpenBatch, Phase
 from quorate.core.meter import REQUEST
-from quorate.core.normal_case import answer_executed, may_be_undone
+from quorate.core.normal_case import answer_executed
 from quorate.core.ports import Context
 from quorate.core.replay import OtherResults
 from quorate.core.replies import send_reply
@@ -41,13 +42,14 @@ NEVER: Final = 2**63 - 1
 
 
 def execute_ready(core: Core) -> None:
-    """Execute every decided batch whose predecessors are executed (EXEC-1), and perhaps one more that is only prepared
+    """Execute every decided batch whose predecessors are executed (EXEC-1), and then those that are only prepared
     (TENT-1)."""
     while core.transfer is None and core.diverged_at is None and checkpoints.is_taken(core):
         sequence_number = core.last_executed + 1
         slot = core.log.slots.get(sequence_number)
         if slot is None or slot.decided is None:
-            execute_tentatively(core)
+            while execute_tentatively(core):
+                pass
             return
         batch = core.log.batch(slot.decided)
         if batch is None:
@@ -61,9 +63,8 @@ def execute_batch(core: Core, sequence_number: int, batch: OpenBatch) -> bool:
     """Execute one decided batch, if that was not done when it was prepared. Returns False if this replica cannot
     execute it now."""
     require(sequence_number == core.last_executed + 1, "execution is in sequence order")
-    tentative = core.tentative
-    if tentative is not None and tentative.batch.digest == batch.digest:
-        core.tentative = None
+    if core.tentative and core.tentative[0].batch.digest == batch.digest:
+        tentative = core.tentative.pop(0)
         if tentative.view != core.view:  # its tentative replies name a different view than its peers'
             answer(core, tentative.executions)
         slow_primary.confirmed(core)
@@ -80,43 +81,53 @@ def execute_batch(core: Core, sequence_number: int, batch: OpenBatch) -> bool:
     return True
 
 
-def execute_tentatively(core: Core) -> None:
-    """TENT-1: execute the next batch though it is only prepared. The replies say that they are tentative."""
-    sequence_number = core.last_executed + 1
+def execute_tentatively(core: Core) -> bool:
+    """TENT-1: execute the next batch though it is only prepared, and return whether another may follow. The replies say
+    that they are tentative."""
+    sequence_number = core.last_run + 1
     slot = core.log.slots.get(sequence_number)
-    if core.tentative is not None or core.mode is not Mode.NORMAL or not core.settings.tentative_execution:
-        return
-    if core.guard.attempts.is_wary(sequence_number):
-        return
     if slot is None or slot.digest is None or slot.phase < Phase.PREPARED:
-        return
+        return False
+    if core.mode is not Mode.NORMAL or (core.tentative and core.tentative[-1].view != core.view):
+        return False
+    if not core.settings.tentative_execution or core.guard.attempts.is_wary(sequence_number):
+        return False
     batch = core.log.batch(slot.digest)
     if batch is None or not may_be_undone(core, sequence_number, batch):
-        return
+        return False
     executions = try_batch(core, sequence_number, batch)
     if executions is None:
-        return
-    core.tentative = Tentative(sequence_number, batch, core.view, executions)
+        return core.last_run + 1 < sequence_number  # the failure has undone the batches below, which run again
+    core.tentative.append(Tentative(sequence_number, batch, core.view, executions))
     slow_primary.executed(core, sequence_number)
     core.trace("executed-tentatively", view=core.view, sequence_number=sequence_number, digest=batch.digest)
     answer(core, executions)
+    return True
+
+
+def may_be_undone(core: Core, sequence_number: int, batch: OpenBatch) -> bool:
+    """TENT-2: whether a batch may be executed tentatively: it is not empty, has no request of session 0, and does not
+    end a checkpoint interval."""
+    is_before_checkpoint = sequence_number % core.settings.checkpoint_interval == 0
+    return not is_before_checkpoint and bool(batch.requests) and all(request.session for request in batch.requests)
 
 
 def undo_tentative(core: Core) -> None:
-    """Undo the tentative execution: go back to the newest checkpoint, and execute again what has committed since
-    (TENT-3; facts 3.2). No client gets a reply for that."""
-    if core.tentative is None:
-        return
-    core.note("tentative-undone", sequence_number=core.tentative.sequence_number)
-    core.tentative = None
-    go_back(core)
+    """TENT-3: undo the tentative batches, if there are any."""
+    if core.tentative:
+        go_back(core)
 
 
 def go_back(core: Core) -> None:
-    """Roll the state back to the last executed batch that has committed.
+    """Roll the state back to the newest checkpoint, and execute again what has committed since (facts 3.2). No client
+    gets a reply for that.
 
     If the service fails to do so, its state counts as damaged and is fetched from other replicas (GUARD-6).
     """
+    if core.tentative:
+        core.note("tentative-undone", sequence_number=core.last_executed + 1, batches=len(core.tentative))
+        core.tentative.clear()
+    core.reads.changed_at = min(core.reads.changed_at, core.last_executed)
     if core.guard.must_restart():
         return
     first, tables = checkpoints.newest(core)
@@ -241,13 +252,17 @@ def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[Exe
     core.reads.promised = max(core.reads.promised, sequence_number)
     deadline = guard.next_deadline(core)
     is_due = deadline is not None and deadline <= core.tables.time
-    if is_due or batch.requests:
-        core.reads.changed_at = sequence_number
+    was_written = core.awaits.tracker.was_written
+    was_written[0] = core.hooks.read_tracker is None and (is_due or bool(batch.requests))  # nobody would say so
     if is_due:
         tables = core.tables
         context = Context(b"", tables.time, tables.seed, sequence_number, (), tables.state_format)
         guard.tick(core, context._replace(is_disk_full=tables.disks.alarm))
-    return [execute_request(core, one, sequence_number, at, batch.digests[at]) for at, one in positioned(core, batch)]
+    requests = positioned(core, batch)
+    executions = [execute_request(core, one, sequence_number, at, batch.digests[at]) for at, one in requests]
+    if was_written[0]:
+        core.reads.changed_at = sequence_number
+    return executions
 
 
 def positioned(core: Core, batch: OpenBatch) -> Iterator[tuple[int, Request]]:

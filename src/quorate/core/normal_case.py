@@ -11,6 +11,7 @@ from typing import Final
 from quorate.core import admission, large_requests
 from quorate.core.agreed_time import is_doubtful
 from quorate.core.context import MILLISECOND, Core
+from quorate.core.estimates import SENDS_PER_ROUND_TRIP
 from quorate.core.log import OpenBatch, Parked, Phase, Slim, Slot, Vote, open_proposal
 from quorate.core.ports import Opened
 from quorate.core.replies import repeat_reply, send_reply
@@ -33,6 +34,8 @@ from quorate.messages.records import DecidedRecord, PreparedRecord, PrePreparedR
 
 FILL_MAX: Final = 128
 """Maximum number of empty batches proposed at once, so that their votes fit the links' queues (CP-6)."""
+SPACED_BATCHES_MAX: Final = 3 * SENDS_PER_ROUND_TRIP
+"""Maximum number of batches in progress beyond `batches_in_flight`. A batch commits within two round trips."""
 
 
 def on_request(core: Core, opened: Opened) -> None:
@@ -93,14 +96,25 @@ def fill_interval(core: Core) -> None:
 
 
 def has_room(core: Core) -> bool:
-    """Whether the primary may propose another batch: its number is in the window, and fewer than `batches_in_flight`
-    batches are in progress. Batches from `fill_interval` are not counted, or the primary would seem slow to backups
-    (TIMER-5)."""
-    if core.may_have_lost_proposals:
-        return False
+    """Whether the primary may propose another batch now."""
+    due = next_proposal_at(core)
+    return due is not None and due <= core.now
+
+
+def next_proposal_at(core: Core) -> int | None:
+    """When the primary may propose another batch, or None if it must wait for a commit or a checkpoint.
+
+    It may at once while fewer than `batches_in_flight` are in progress. Batches from `fill_interval` are not counted,
+    or the primary would seem slow to backups (TIMER-5). LINK-12: on long links further ones follow, evenly spaced.
+    """
+    if core.may_have_lost_proposals or not core.log.in_window(core.next_sequence_number):
+        return None
     filling = max(0, core.interval.filled_until - max(core.interval.filled_after, core.last_executed))
-    in_flight = core.next_sequence_number - 1 - core.last_executed - filling
-    return core.log.in_window(core.next_sequence_number) and in_flight < core.settings.batches_in_flight
+    excess = core.next_sequence_number - 1 - core.last_executed - filling - core.settings.batches_in_flight
+    if excess < 0:
+        return core.now
+    spacing = core.links.spacing
+    return core.proposed_at + spacing if spacing and excess < SPACED_BATCHES_MAX else None
 
 
 def propose_batch(core: Core, requests: list[Waiting]) -> None:
@@ -111,6 +125,7 @@ def propose_batch(core: Core, requests: list[Waiting]) -> None:
     """
     sequence_number = core.next_sequence_number
     core.next_sequence_number += 1
+    core.proposed_at = core.now
     frames = tuple(waiting.frame for waiting in requests)
     digests = tuple(waiting.digest for waiting in requests)
     size = batch_bytes(Batch(core.wall, frames))
@@ -349,13 +364,6 @@ def become_prepared(core: Core, slot: Slot) -> None:
     slot.commits[core.replica_id] = Vote(core.view, slot.digest, b"")
 
 
-def may_be_undone(core: Core, sequence_number: int, batch: OpenBatch) -> bool:
-    """TENT-2: whether a batch may be executed tentatively: it is not empty, has no request of session 0, and does not
-    end a checkpoint interval."""
-    is_before_checkpoint = sequence_number % core.settings.checkpoint_interval == 0
-    return not is_before_checkpoint and bool(batch.requests) and all(request.session for request in batch.requests)
-
-
 def release_commits(core: Core) -> None:
     """COM-3: send the queued COMMITs. If the batch was answered tentatively and nothing else is in progress, wait up to
     `commit_delay_ms` to piggyback them on the next PRE-PREPARE or PREPARE (facts 3.6)."""
@@ -371,16 +379,12 @@ def release_commits(core: Core) -> None:
 
 
 def can_wait(core: Core, commit: Commit) -> bool:
-    """Whether a COMMIT may be delayed. It may if its batch was answered tentatively (or will be once its predecessor
-    commits), no later batch is proposed, and neither a read (RO-6) nor a replica outside the view (DEC-3) waits."""
+    """Whether a COMMIT may be delayed. It may if its batch was answered tentatively, no later batch is proposed, and
+    neither a read (RO-6) nor a replica outside the view (DEC-3) waits."""
     is_awaited = len(core.reads) or core.hand_overs.informed_until
-    if core.tentative is None or is_awaited or commit.sequence_number != core.log.highest_proposed:
+    if not core.tentative or is_awaited or not commit.sequence_number == core.last_run == core.log.highest_proposed:
         return False
-    if core.tentative.sequence_number == commit.sequence_number:
-        return core.tentative.batch.digest == commit.digest  # a new view may have prepared another one
-    batch = core.log.batch(commit.digest)
-    is_next = core.tentative.sequence_number == commit.sequence_number - 1
-    return is_next and batch is not None and may_be_undone(core, commit.sequence_number, batch)
+    return core.tentative[-1].batch.digest == commit.digest  # a new view may have prepared another one
 
 
 def send_commits(core: Core) -> None:

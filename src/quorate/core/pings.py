@@ -108,9 +108,10 @@ def on_ping_or_pong(core: Core, opened: Opened) -> None:
         core.send(message.replica, FetchBatches((PONG + stamp,), core.replica_id))
         heard(core, message.replica)
     elif link is not None and link.ponged < (number := int.from_bytes(stamp, "big")) <= link.pinged:
-        before = link.estimator.estimate
-        link.estimator.note(max(0, core.now - number), link.brought, core.now)
-        is_news = link.estimator.estimate != before or not link.ponged
+        before, took = (link.estimator.estimate, link.fastest), max(0, core.now - number)
+        link.estimator.note(took, link.brought, core.now)
+        link.fastest = took if link.fastest is None else min(took, link.fastest)
+        is_news = (link.estimator.estimate, link.fastest) != before
         link.ponged, link.brought = number, 0
         link.asked = {subject: sent for subject, sent in link.asked.items() if sent.stamp > number}
         if is_news:

@@ -2,9 +2,9 @@
 
 RO-1  A READ is answered if its operations only read (C6), its client may use the cluster, and the read-only path is
       on.
-RO-2  It is answered from a committed state that reaches every number that was ever prepared or executed here.
-      Until there is one the READ waits, in a bounded queue. If that would take long, it is declined at once, and the
-      client has it ordered.
+RO-2  It is answered from a committed state that reaches every number that had been prepared or executed here when it
+      arrived. Tentative batches that wrote nothing leave the state committed. Until then the READ waits, in a bounded
+      queue. If that would take long, it is declined at once, and the client has it ordered.
 RO-3  An answer names two sequence numbers: the one since which the result has been unchanged here, and the one at which
       it was read. Results of several replicas are one answer if they are equal, and were so at one common number.
 RO-6  A COMMIT does not wait for another message to travel with (COM-3) while a READ waits for it.
@@ -13,7 +13,8 @@ RO-8  In one turn a replica spends a bounded time on READs, of each client in tu
 RO-10 A query that costs the replica a restart (GUARD-8) is charged to its key: for ten times that cost, the key's READs
       and watches are declined. So they are ordered, and the replicas can drop them together.
 
-What a client believes (RO-4, RO-5) and what it has ordered (RO-7) is in `client.reads` and `client.votes`.
+What a client believes (RO-4, RO-5) and what it has ordered (RO-7, RO-11) is in `client.reads`, `client.votes` and
+`client.queries`.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ def on_read(core: Core, opened: Opened) -> None:
             decline(core, message)
         return
     until = core.now + core.settings.view_change_timeout_ms * MILLISECOND
-    if not core.reads.add(WaitingRead(message, len(opened.frame), until)):
+    if not core.reads.add(WaitingRead(message, len(opened.frame), until, core.reads.promised)):
         decline(core, message)
 
 
@@ -90,8 +91,8 @@ def settle(core: Core) -> None:
 
 
 def can_be_answered(core: Core) -> bool:
-    """Whether READs are queued, and the committed state is recent enough to answer them (RO-8)."""
-    return len(core.reads) > 0 and core.last_executed >= core.reads.promised
+    """RO-2: whether the service's state is committed, and recent enough for a READ that waits."""
+    return core.reads.changed_at <= core.last_executed and core.reads.next_client(core.last_executed) is not None
 
 
 def answer_some(core: Core) -> None:
@@ -99,8 +100,10 @@ def answer_some(core: Core) -> None:
     or time. The rest wait for the next turn, which follows at once."""
     operations = size = 0
     until = core.meter.now() + WORK_MAX
-    while len(core.reads) and operations < READ_OPERATIONS_MAX and size < room(core) and core.meter.now() < until:
-        read = core.reads.take()
+    while operations < READ_OPERATIONS_MAX and size < room(core) and core.meter.now() < until:
+        if (client := core.reads.next_client(core.last_executed)) is None:
+            return
+        read = core.reads.take(client)
         operations += len(read.operations)
         size += answer(core, read)
 

@@ -96,7 +96,7 @@ def end(core: Core, successor: ClusterConfiguration) -> None:
 def inherit(core: Core, old: Core) -> None:
     """MEMBER-8: give a fresh core the state of one that has ended: the service's checkpoints, the tables, and results
     that clients may still ask for. Votes, views and queues are not carried over."""
-    assert old.tentative is None
+    assert not old.tentative
     old.tables.disks.detach()  # the new members have another limit, and a full disk makes the runtime retry this
     core.tables.restore(old.tables.snapshot())
     core.checkpoints.held, core.checkpoints.hashing = old.checkpoints.held, old.checkpoints.hashing

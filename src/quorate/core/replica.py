@@ -215,10 +215,14 @@ class Replica:
             core.send(replica, retransmission.own_status(core))
 
     def step_down(self, now: int, wall: int) -> None:
-        """Hand over the primary's role before shutting down (VC-9). Call `settle` afterwards."""
+        """Hand over the primary's role before shutting down (VC-9), or on request (VC-10). Call `settle` afterwards."""
         core = self._core
         core.now, core.wall = now, wall
         hand_over.step_down(core)
+
+    def refusal_to_step_down(self, message: protocol.StepDown) -> protocol.StepDownRefusal | None:
+        """Return why a client may not have this replica `step_down`, or None if it may (VC-10)."""
+        return hand_over.refusal_to_step_down(self.core, message)
 
     def stop(self) -> list[Effect]:
         """Return the writes that record a clean shutdown (EARLY-3). Call this after the last turn."""
@@ -273,6 +277,8 @@ class Replica:
         pass_on_at = large_requests.pass_on_at(core)
         if pass_on_at is not None:
             due.append(pass_on_at)
+        if core.is_primary and core.waiting.has_ready and (proposal := normal_case.next_proposal_at(core)) is not None:
+            due.append(proposal)
         if reads.can_be_answered(core) or (core.needed_checkpoint > core.last_executed and may_order_tick(core)):
             due.append(core.now)
         if awaits.are_behind(core):
@@ -319,8 +325,10 @@ def take_part(core: Core) -> None:
     """Run the rules of a voting replica for one event loop turn."""
     session_keys.settle(core)
     reconsider_parked(core)
-    missing_proposals.settle(core)
     conclude(core)
+    missing_proposals.settle(core)
+    if core.touched:
+        conclude(core)
     while stuck.settle(core):
         conclude(core)
     if core.guard.must_restart():

@@ -60,10 +60,10 @@ def _has_turn(core: Core, request: Request) -> bool:
 
 def _say(core: Core, request: Request, outcome: int, said: Results | bytes) -> None:
     """Send the REPLY. A tentative one is flagged, and names the view in which its batch prepared (TENT-4)."""
-    tentative = core.tentative if core.tentative is not None and core.tentative.has(request) else None
-    view = core.view if tentative is None else tentative.view
+    is_tentative = any(one.has(request) for one in reversed(core.tentative))
+    view = core.tentative[0].view if is_tentative else core.view
     client, session, timestamp = request.client, request.session, request.timestamp
-    core.reply(Reply(view, client, session, timestamp, outcome, said, core.replica_id, tentative is not None))
+    core.reply(Reply(view, client, session, timestamp, outcome, said, core.replica_id, is_tentative))
 
 
 def digest_or_whole(core: Core, request: Request, outcome: int, results: Results) -> Results | bytes:

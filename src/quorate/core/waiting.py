@@ -285,13 +285,15 @@ class WaitingRequests:
 
 
 class WaitingRead(NamedTuple):
-    """A READ that waits until everything that was executed here is committed."""
+    """A READ that waits for a committed state (RO-2)."""
 
     read: Read
     size: int
     """Frame size in bytes."""
     until: int
     """The client's deadline for this READ."""
+    must_reflect: int
+    """The highest sequence number that clients may have been told of when the READ arrived."""
 
 
 class WaitingReads:
@@ -311,7 +313,7 @@ class WaitingReads:
         """The highest sequence number that was ever executed here, tentatively or before a restart too. Clients may
         have been told of it, so no older state is read (RO-2)."""
         self.changed_at = 0
-        """The last sequence number that may have changed the service's state."""
+        """The last sequence number that has written to the service's state, perhaps tentatively."""
         self.declined_until: Final[dict[bytes, int]] = {}
         """Until when each of these keys has its reads ordered (RO-10)."""
 
@@ -333,9 +335,13 @@ class WaitingReads:
         self._count += 1
         return True
 
-    def take(self) -> Read:
-        """Pop the next client's oldest READ, and move that client to the back."""
-        client = next(iter(self._waiting))
+    def next_client(self, committed: int) -> bytes | None:
+        """Return the first client in turn whose oldest READ needs no later batch than *committed*, or None."""
+        oldest = (next(iter(of_client.values())) for of_client in self._waiting.values())
+        return next((waiting.read.client for waiting in oldest if waiting.must_reflect <= committed), None)
+
+    def take(self, client: bytes) -> Read:
+        """Pop a client's oldest READ, and move that client to the back."""
         taken = self._take_oldest(client)
         if client in self._waiting:
             self._waiting[client] = self._waiting.pop(client)
@@ -343,7 +349,7 @@ class WaitingReads:
 
     def take_all(self) -> list[Read]:
         """Remove and return all READs."""
-        return [self.take() for _ in range(len(self))]
+        return [self.take(next(iter(self._waiting))) for _ in range(len(self))]
 
     def take_given_up(self, now: int) -> list[Read]:
         """Remove and return the expired READs."""

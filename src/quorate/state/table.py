@@ -115,10 +115,9 @@ class Table(Generic[Value]):
         if self._check is not None:
             self._check(key, value)
         self._account_for(key, value)
-        if self.tracker.watched:
-            self.tracker.change_key(key)
-            if key not in self._values:
-                self.tracker.change(KEY_SET)
+        self.tracker.change_key(key)
+        if self.tracker.watched and key not in self._values:
+            self.tracker.change(KEY_SET)
         self._set(key, value)
 
     def count_growth(self, headroom: array[int]) -> None:

@@ -171,8 +171,7 @@ class Store:
             self.budget[0] -= _ACCESS_WORK + _BYTE_WORK * len(data)
         if self._originals is None or not self._logs_net_changes:
             self._log(verb, key, data)
-        if self.tracker.watched:
-            self.tracker.change_key(key)
+        self.tracker.change_key(key)
 
     def _log(self, verb: bytes, key: bytes, data: bytes) -> None:
         """Add a write to the batch's checksum and call log, which a replay must reproduce (DISK-7)."""

@@ -9,10 +9,11 @@ import pytest
 from quorate.config import Settings
 from quorate.lab.sim.explore import Campaign
 from quorate.lab.sim.network import two_way_cut
-from quorate.lab.sim.plan import ClientPlan, Cut, Death, Fault, Loss, NetworkPlan, Plan, TraitorPlan
+from quorate.lab.sim.plan import ClientPlan, Crash, Cut, Death, Fault, Loss, NetworkPlan, Plan, TraitorPlan
 from quorate.lab.sim.profiles import PROFILES, draw_plan
 from quorate.lab.sim.world import Outcome, World
 from specification.conformance import checked_seed
+from support.core.compiled import needs_native
 from support.samples import long_except, short_and_long
 
 SECOND = 1_000_000
@@ -75,3 +76,21 @@ def test_no_plot_halts_a_group_any_more(profile: str, replicas: int, worlds: int
         outcome = outcome_of(seed, profile, replicas)
         assert outcome.verdicts == ()
         assert outcome.completed > 0
+
+
+def test_tent_3_chains_are_undone_beside_stuck_calls_power_cuts_and_changes_of_members() -> None:
+    plans = [draw_plan(seed, "undone-chains") for seed in range(40)]
+    for has_twist in (
+        lambda plan: plan.settings.call_cpu_ms,
+        lambda plan: Crash in map(type, plan.faults),
+        lambda plan: plan.changes,
+        lambda plan: plan.network.lines,
+    ):
+        outcomes = (outcome_of(plan.seed, "undone-chains") for plan in plans if has_twist(plan))
+        assert any(not outcome.verdicts and outcome.happened.get("chain undone") for outcome in outcomes)
+
+
+@pytest.mark.parametrize("seed", [18, pytest.param(23, marks=pytest.mark.long)])
+@needs_native
+def test_both_cores_undo_a_chain_alike(seed: int) -> None:
+    assert not checked_seed(seed, Campaign("undone-chains", rules="compared")).outcome.verdicts

@@ -66,7 +66,7 @@ def check_states(replicas: Sequence[ReplicaNode], judge: Judge) -> None:
         if not node.is_correct or report is None or report.last_executed != judge.last_executed:
             continue
         assert isinstance(node.behaviour, Replica)
-        if node.behaviour.core.tentative is not None:
+        if node.behaviour.core.tentative:
             continue  # its state is ahead of what it has committed
         service, number = node.service.inner, report.last_executed + 1
         with suppress(Exception):

@@ -528,6 +528,8 @@ class ReplicaNode:
         if self.is_correct:
             if effect.event == "executed":
                 self.service.tell(effect.details["sequence_number"])  # type: ignore[arg-type]
+            elif effect.event == "tentative-undone" and effect.details["batches"] != 1:
+                self._world.count("chain undone")
             self._judge.hear(self.address, effect.event, effect.details)
         self._world.tell_event(self.address, effect)
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from quorate.contract.headroom import NO_LIMIT, new_headroom
 from quorate.contract.hooks import ServiceWrapper
+from quorate.contract.tracking import Tracker
 from quorate.core.ports import Context, Service
 from quorate.errors import NotReady
 from quorate.lab.sim.change_reports import ChangeReports
@@ -61,12 +62,13 @@ class ObservedService(ServiceWrapper):
         self.tree = tree_of(service)
         self._has_rotted = False
         self._reports = ChangeReports(self.hooks, self._accuse_unless_rotted)
+        tracker = self.hooks.read_tracker
         self.hooks = replace(
             self.hooks,
             compiled=None,
             disk_headroom=self._headroom,
             stored_tree=None if self.tree is None else WatchedTree(self.tree, self._go_on_from),
-            read_tracker=None,  # no simulated client watches, so `ChangeReports` has it
+            read_tracker=tracker and Tracker(tracker.was_written),  # `ChangeReports` has the watches' part
         )
 
     def tell(self, sequence_number: int) -> None:

@@ -7,7 +7,7 @@ events are fixed here, and the seed chooses their duration, frequency and victim
 from __future__ import annotations
 
 from collections.abc import Callable
-from itertools import product
+from itertools import permutations, product
 from random import Random
 from typing import Final, NamedTuple
 
@@ -15,20 +15,23 @@ from msgspec.structs import replace
 
 from quorate.config import Settings
 from quorate.core.quorum import quorums_of
-from quorate.lab.sim.network import two_way_cut
+from quorate.lab.sim.network import one_way_cut, two_way_cut
 from quorate.lab.sim.plan import (
     ClientPlan,
     Crash,
     Cut,
     Death,
     Fault,
+    LinePlan,
     Loss,
+    MemberChange,
     NetworkPlan,
     Plan,
     ShortOfCpu,
     TraitorPlan,
     time_to_heal,
 )
+from quorate.lab.sim.stuck_calls import with_stuck_calls
 
 MILLISECOND: Final = 1_000
 SECOND: Final = 1_000_000
@@ -236,6 +239,62 @@ def draw_last_words(cast: PlotParameters) -> Plan:
         traitors=tuple(TraitorPlan(replica, ()) for replica in dead),
         safety=end,
         liveness=100 * timeout * MILLISECOND,
+    )
+
+
+def draw_undone_chains(cast: PlotParameters) -> Plan:
+    """Plan a run in which one replica alone prepares several batches and executes them tentatively, a few times over.
+
+    It is then cut off, so the next view begins without them (TENT-3). The seed may add stuck calls, power cuts or
+    changes of members. The chains come from long links (LINK-12), or from many `batches_in_flight`.
+    """
+    random, replicas = cast.random, list(range(cast.replicas))
+    twist = random.choice(("none", "stuck calls", "power cuts", "members"))
+    is_far = twist != "members" and random.random() < 0.5
+    timeout = 200 if is_far else 40
+    settings = replace(cast.settings(timeout, random.choice((16, 32))), batches_in_flight=2 if is_far else 8)
+    clients = (ClientPlan(16, think=timeout * MILLISECOND // 4),) * 6
+    nodes = range(cast.replicas + len(clients))
+    lines = tuple(LinePlan(*path, 10 * MILLISECOND, MILLISECOND) for path in permutations(nodes, 2) if is_far)
+    faults: list[Fault] = []
+    end = 0
+    for _ in range(3):
+        victim, begin = random.choice(replicas), end + random.randint(timeout // 2, timeout) * MILLISECOND
+        loss, cut = _lone_chain(victim, replicas, begin, timeout)
+        faults, end, at = [*faults, loss, cut], cut.until, random.randint(begin, cut.until)
+        for replica in random.choice(([victim], replicas)) if twist == "power cuts" else ():
+            faults.append(Crash(at, at + timeout * MILLISECOND // 4, replica, kept=random.random()))
+    plan = Plan(
+        seed=cast.seed,
+        profile=cast.profile,
+        replicas=cast.replicas,
+        settings=settings,
+        network=NetworkPlan(in_order=True, lines=lines),
+        clients=clients,
+        faults=tuple(sorted(faults, key=lambda fault: fault.at)),
+        safety=end,
+        liveness=time_to_heal(settings, cast.replicas),
+    )
+    if twist == "members":
+        return replace(plan, changes=(MemberChange(plan.faults[0].at, 1, (random.choice(replicas),)),))
+    return with_stuck_calls(plan, random) if twist == "stuck calls" else plan
+
+
+def with_lone_chain(plan: Plan, random: Random) -> Plan:
+    """Add one episode of `draw_undone_chains` to a plan, at a time when its clients are likely to be at work."""
+    replicas, timeout = list(range(plan.replicas)), plan.settings.view_change_timeout_ms
+    victim = random.choice([one for one in replicas if all(one != traitor.replica for traitor in plan.traitors)])
+    loss, cut = _lone_chain(victim, replicas, random.randint(timeout // 2, 2 * timeout) * MILLISECOND, timeout)
+    faults = tuple(sorted((*plan.faults, loss, cut), key=lambda fault: fault.at))
+    return replace(plan, faults=faults, safety=max(plan.safety, cut.until))
+
+
+def _lone_chain(victim: int, replicas: list[int], begin: int, timeout: int) -> tuple[Loss, Cut]:
+    """Return the faults by which only *victim* gets PREPAREs, and is cut off before the view changes."""
+    others, quarter = [other for other in replicas if other != victim], timeout * MILLISECOND // 4
+    return (
+        Loss(begin, begin + 6 * quarter, ("PREPARE",), one_way_cut(replicas, others)),
+        Cut(begin + 3 * quarter, begin + 20 * quarter, "one alone", two_way_cut([victim], others)),
     )
 
 

@@ -55,6 +55,8 @@ from quorate.lab.sim.plots import (
     draw_questions,
     draw_shared_key,
     draw_slow_clients,
+    draw_undone_chains,
+    with_lone_chain,
 )
 from quorate.lab.sim.reads import with_reads
 from quorate.lab.sim.rot import draw_rots
@@ -103,6 +105,8 @@ class Profile(NamedTuple):
     """Whether keys have owners, which change, and the administrator issues permits."""
     stuck: bool = False
     """Whether some operations exceed `call_cpu_ms`."""
+    lone_chains: bool = False
+    """Whether, in half of the runs, one replica executes batches that no other has prepared."""
 
 
 PROFILES: Final[dict[str, Profile]] = {
@@ -233,6 +237,12 @@ PROFILES: Final[dict[str, Profile]] = {
         tuple(SHAPES),
         ("cut", "pause", "crash"),
         traitors=True,
+        lone_chains=True,
+    ),
+    "undone-chains": Profile(
+        "one replica executes several batches that the next view drops; calls get stuck, power fails, members change",
+        plot=draw_undone_chains,
+        needs_own_settings=True,
     ),
     "shared-key": Profile(
         "processes of one key come, go, rest and miss replies", plot=draw_shared_key, needs_own_settings=True
@@ -330,6 +340,8 @@ def _with_needed_settings(plan: Plan, profile: Profile, world: str) -> Plan:
 def _with_extras(plan: Plan, profile: Profile, world: str, strategies: tuple[str, ...]) -> Plan:
     if profile.changes:
         plan = with_changes(plan, Random(f"{world} changes"), strategies)
+    if profile.lone_chains and (chains := Random(f"{world} chains")).random() < 0.5:
+        plan = with_lone_chain(plan, chains)
     if profile.space:
         plan = replace(plan, rooms=draw_rooms(Random(f"{world} space")))
     return with_emergencies(plan, Random(f"{world} emergencies")) if profile.emergencies else plan

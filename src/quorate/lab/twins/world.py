@@ -179,7 +179,7 @@ class TwinsWorld:
     def _is_level(self, core: Core) -> bool:
         """Whether a replica has caught up and has no tentative executions. A client may accept a tentative reply before
         anything commits."""
-        return core.last_executed == self.judge.last_executed and core.tentative is None
+        return core.last_executed == self.judge.last_executed and not core.tentative
 
     def _pending(self) -> str:
         lines = [f"client {client.name} waits for {client.request}" for client in self.clients if client.request]

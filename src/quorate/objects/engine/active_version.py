@@ -53,6 +53,8 @@ class ActiveVersion:
         replayed by the code that first executed it."""
         self.trouble: str | None = None
         """Why the active version failed to load, or None."""
+        self.switched_at = 0
+        """The batch in which this process last activated a version."""
         self.confirmed_format = 0
         """The state format under which the loaded classes were confirmed as active, or 0 if unconfirmed."""
         self.served: Served | None = None
@@ -156,6 +158,7 @@ class ActiveVersion:
             timers.resume_all(rows)
             authority.lift_penalties()
         rows.put(VERSION_KEY, arguments[0])
+        self.switched_at = context.sequence_number
         return None
 
     def try_version(self, version: str) -> None:

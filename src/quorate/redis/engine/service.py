@@ -10,7 +10,7 @@ from typing import Self
 from quorate import features
 from quorate.config import Settings
 from quorate.contract.budget import has_deterministic_access
-from quorate.contract.tracking import Tracker, has_own_state
+from quorate.contract.tracking import UNTRACKED, Tracker, has_own_state
 from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
 from quorate.messages.tree import Path
@@ -238,6 +238,7 @@ class RedisService:
             self._keyspace.purge(EXPIRED_KEYS_A_STEP)
             self._keyspace.pieces.purge(self._keyspace.clock.milliseconds)
             self._keyspace.memory.count_some()
+            self._keyspace.tracker.change(UNTRACKED)  # the count is in no table
         self._keyspace.end(b"", context.seed)
 
     def time_set_back(self, microseconds: int) -> None:

@@ -135,10 +135,9 @@ class Recorder:
             return None
         number, tables = newest
         digest = await self._digest(number)
-        # Undoing a tentative batch would replay the disputed ones. It is prepared, so a backup includes it anyway.
-        executed = core.last_executed + (core.tentative is not None)
-        if executed > number:
-            number, tables = executed, core.tables.snapshot()
+        # Undoing tentative batches would replay the disputed ones. They are prepared, so a backup includes them anyway.
+        if core.last_run > number:
+            number, tables = core.last_run, core.tables.snapshot()
             digest = core.service.checkpoint(number) or await self._digest(number)
         return CheckpointRecord(number, checkpoint_digest(digest, tables.digest()), digest, encode_snapshot(tables))
 

@@ -246,9 +246,15 @@ class Inspector:
         configuration = self._parts.folder.configuration
         quorums, interval = quorums_of(configuration.replica_count), configuration.settings.status_interval_ms
         peers, lately = {}, []
+        pings = {other: took / 1_000_000 for other, took in self._parts.replica.core.links.round_trips().items()}
         for other, heard in self._heard().items():
             if (link := self._parts.roster.replica(other)) is not None:
-                peers[str(other)] = replace(heard, round_trip_seconds=link.round_trip, brings_bytes=link.brings_bytes)
+                peers[str(other)] = replace(
+                    heard,
+                    round_trip_seconds=link.round_trip,
+                    brings_bytes=link.brings_bytes,
+                    ping_seconds=pings.get(other),
+                )
                 if not is_silent(heard.silent_seconds, interval):
                     lately.append(heard)
         behind, not_ready = batches_behind(told, lately, quorums), why_not_ready(told, lately, quorums)
@@ -303,8 +309,8 @@ def _versions_of(service: ObjectsService) -> list[str]:
 
 def _version_in_force(service: ObjectsService, replica: Replica) -> str | None:
     """The version of the replicated classes that executes the next call. None if the service has no versions, or a
-    tentative batch may have changed it."""
-    if replica.core.tentative is not None:
+    tentative batch has changed it."""
+    if service.active.switched_at > replica.last_executed:
         return None
     return service.version_in_force or service.first_version
 
