@@ -21,6 +21,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import takewhile
 from typing import Generic, TypeVar
 
 import quorate
@@ -542,7 +543,9 @@ class Queue(Delivering, Generic[T]):
     @quorate.reads
     def available(self) -> int:
         """How many items wait."""
-        return len(self.waiting) + sum(taken.tries < self.tries_max for taken in self._late_without_timer())
+        abandoned = takewhile(lambda taken: is_abandoned(taken.number), self.hidden.values())
+        back = {taken.number: taken.tries for taken in (*abandoned, *self._late_without_timer())}
+        return len(self.waiting) + sum(tries < self.tries_max for tries in back.values())
 
     @quorate.reads
     def failed(self) -> list[tuple[int, T]]:

@@ -77,8 +77,9 @@ def test_no_lease_of_a_class_keeps_anybody_out(tmp_path, is_private):
             assert (answer(kind, "available"), answer(kind, "acquire", seconds=60)) == ("0", "None")
         assert ("'new'" in answer("Election", "stand", name="new", seconds=60)) == is_private
         assert "'third'" not in answer("Election", "stand", name="third", seconds=60)
+        assert answer("Queue", "available") == str(int(is_private))
         assert ("item=5" in answer("Queue", "take", seconds=60)) == is_private
-        assert answer("Queue", "take", seconds=60) == "None"
+        assert (answer("Queue", "available"), answer("Queue", "take", seconds=60)) == ("0", "None")
 
 
 @both
