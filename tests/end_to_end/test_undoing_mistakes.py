@@ -96,7 +96,8 @@ def start_copy_before(text, helpers, field="position"):
     quorate("backup shop backups --incremental")
     mistake = found(text)[0]
     assert mistake["client"] == "client"
-    quorate(f"restore backups past --keys shop --before {mistake[field]}")
+    beginning = re.search(r"whole before batch (\d+)", mistake["operation"]) if field == "operation" else None
+    quorate(f"restore backups past --keys shop --before {beginning[1] if beginning else mistake[field]}")
     helpers.quorate_in_background("replica", "past/replica-0")
     eventually(lambda: helpers.status(Path("past"))["replicas"][0]["last_executed"], "the copy", 60)
 
@@ -148,15 +149,20 @@ def test_the_folders_of_several_users_and_a_database_in_use_come_back_as_they_we
         unavailable("only root can give files to other users", "run the tests as root")
     begin("files")
     with mounted("shop", "live", helpers) as live:
+        since = datetime.now(UTC).isoformat()
         subprocess.run(["sh", "-ec", USERS_FOLDERS], cwd=live, check=True)
         os.setxattr(live / "photos/team/pic", "user.rating", b"5")
         os.setxattr(live / "photos/ann", "trusted.note", b"private")
         with closing(sqlite3.connect(live / "photos/index.db")) as database:
             database.executescript("create table t(a); insert into t values (1), (2), (3)")
-            before, since = described(live), datetime.now(UTC).isoformat()
+            for number in range(3):  # each commit unlinks a journal
+                (live / f"photos/ann/{number}.jpg").write_text("jpeg")
+                database.executescript("insert into t values (4)")
+            before = described(live)
             with closing(database.execute("select * from t")):  # it holds a lock
                 subprocess.run(["rm", "-r", live / "photos"], check=True)
-        start_copy_before(f"'unlink default:/photos/' --since {since}", helpers)
+        search = re.search(r"--grep ('.*default:/photos.*')", GUIDE.read_text())[1]
+        start_copy_before(f"{search} --since {since}", helpers, "operation")
         with mounted("past", "old", helpers) as old:
             assert described(old) == before
         row = re.search(r"(?m)^\| files \|.*", GUIDE.read_text())[0]

@@ -158,12 +158,76 @@ def test_nothing_newer_is_overwritten_unless_told(source, target, words):
     said = run(*words, "/", code=1).stderr
     kept = {line.split(":")[0][1:].encode() for line in said.splitlines() if "--overwrite" in line}
     assert kept == {b"future", b"newer", b"backdated", b"chmod", b"folder"}
+    assert target.described() == before
+    run(*words, "/", *(f"--exclude={name.decode()}" for name in kept))
     after, wanted = target.described(), source.described()
-    assert all(after[name] == before[name] for name in kept - {b"folder"})
-    assert after[b"folder"][0] == before[b"folder"][0]
-    assert all(after[name] == wanted[name] for name in wanted.keys() - kept)
+    assert all(after[name] == before[name] for name in kept)
+    assert all(after[name] == wanted[name] for name in wanted.keys() - kept - {b"folder/inside"})
     run(*words, "/", "--overwrite")
     assert target.described() == wanted | {b"extra": before[b"extra"]}
+
+
+def test_an_old_journal_is_not_put_beside_a_newer_database(source, target, words):
+    for name in (b"a.jpg", b"index.db-journal", b"index.db"):
+        source.write(name, b"old")
+    target.write(b"index.db", b"new")
+    said = run(*words, "/", code=1).stderr
+    assert target.described().keys() == {b"index.db"}
+    assert "--exclude" in said
+    run(*words, "/", "--exclude", "index.db*")
+    assert target.described().keys() == {b"index.db", b"a.jpg"}
+
+
+def test_the_root_of_an_empty_volume_is_not_newer(source, files, words):
+    source.run(op.SetAttributes(source.root, 0o750, uid=7))
+    new = Volume(files)
+    run(*words, "/", "--to-volume", new.name)
+    root = new.run(op.GetAttributes(new.root))
+    assert (stat.S_IMODE(root.mode), root.uid) == (0o750, 7)
+
+
+def test_equal_inode_numbers_of_two_clusters_join_nothing(rig, source, tmp_path):
+    source.write(b"linked", b"", mtime=1)
+    inode = source.run(op.Link(source.find(b"linked").inode, source.root, b"link")).file.inode
+    with closing(Rig(tmp_path, replicas=1)) as other:
+        other.start_replicas()
+        with connect_sync(other.client, wait_seconds=SECONDS) as client:
+            target = Volume(Files(client, Caller(), SECONDS))
+            while target.run(op.Create(target.root, b"stranger")).file.inode < inode:
+                target.run(op.Unlink(target.root, b"stranger"))
+            assert target.run(op.SetAttributes(target.find(b"stranger").inode, mtime=1)).after.inode == inode
+            run("files", "copy", rig.client, other.client, "/", "--volume", source.name, "--to-volume", target.name)
+            assert [target.find(name).links for name in (b"stranger", b"linked", b"link")] == [1, 2, 2]
+
+
+def test_a_name_outside_the_path_is_joined_only_if_its_file_is_equal(source, target, words):
+    tree = source.run(op.MakeDirectory(source.root, b"tree")).file.inode
+    for name in (b"same", b"changed"):
+        source.write(name, b"1", mtime=1)
+        source.run(op.Link(source.find(name).inode, tree, name))
+        target.write(name, b"1" if name == b"same" else b"2", mtime=1)
+    run(*words, "/tree")
+    assert target.find(b"tree/same").inode == target.find(b"same").inode
+    assert target.find(b"tree/changed").links == 1
+
+
+@pytest.mark.parametrize("first_name", [b"a", b"new"])
+def test_an_update_that_stopped_between_two_names_of_a_file_is_completed(source, target, words, first_name):
+    source.write(first_name, b"1")
+    inode = source.find(first_name).inode
+    if first_name != b"a":
+        source.run(op.Link(inode, source.root, b"a"))
+    source.write(b"big", b"1")
+    source.run(op.Link(inode, source.root, b"z"), op.Link(source.find(b"big").inode, source.root, b"big too"))
+    run(*words, "/")
+    if first_name != b"a":
+        target.run(op.Unlink(target.root, first_name))
+    source.run(op.Write(inode, 0, b"2"), op.Write(source.find(b"big").inode, 0, b"a" * MIB))
+    target.run(op.SetVolume(target.name.encode(), MIB // 2, 99))
+    assert "No space left" in run(*words, "/", code=1).stderr
+    target.run(op.SetVolume(target.name.encode(), 9 * MIB, 99))
+    run(*words, "/")
+    assert target.described() == source.described()
 
 
 def test_hard_links_that_only_the_target_has_are_separated(source, target, words):

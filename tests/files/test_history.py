@@ -34,6 +34,25 @@ def lines(shop, *options):
     return [(one["operation"], one["result"]) for one in shop.history(*options)]
 
 
+def test_the_removal_of_a_tree_names_its_beginning_among_commits(shop):
+    def commit():
+        shop.send(call(op.Create(PHOTOS, b"journal")))
+        shop.send(call(op.Unlink(PHOTOS, b"journal")))
+
+    commit()
+    commit()
+    shop.send(call(op.Create(ROOT, b"photos0"), op.Create(ANN, b"own")))
+    shop.send(call(op.Unlink(ROOT, b"photos0")), call(op.Unlink(ANN, b"own"), uid=5))
+    first = shop.send(call(op.Unlink(ANN, b"diary")))
+    commit()
+    shop.send(call(op.RemoveDirectory(PHOTOS, b"ann")))
+    shop.send(call(op.RemoveDirectory(ROOT, b"photos")))
+    shop.back_up()
+    assert lines(shop, "--grep", "default:/photos (whole") == [
+        (f"uid 0: RemoveDirectory default:/photos (whole before batch {first})", "OK")
+    ]
+
+
 def test_each_operation_has_the_path_of_its_moment(shop):
     write, removal = op.Write(DIARY, 0, b"dear"), call(op.Unlink(ANN, b"diary"), uid=1000, token=b"1")
     shop.send(

@@ -208,24 +208,26 @@ def put(volume: Volume, local: tuple[bytes, ...], remote: bytes, as_json: bool) 
 @_common_options
 @click.option("--to-volume", metavar="NAME", help="The volume of TO, if it differs from --volume.")
 @click.option("--overwrite", "overwrites", is_flag=True, help="Also replace files that are newer at TO.")
-def copy_exactly(
-    source: Path, target: Path, path: bytes, volume: str, to_volume: str | None, overwrites: bool, **options: Any
-) -> None:
+@click.option(
+    "--exclude", multiple=True, type=_Name(), metavar="PATTERN", help="Leave out matching names or /paths. Repeatable."
+)
+def copy_exactly(source: Path, target: Path, path: bytes, volume: str, to_volume: str | None, **options: Any) -> None:
     """Copy a file or tree exactly, to the same PATH in another cluster or volume.
 
     FROM and TO are the folders of clusters or clients. The copy acts as root in both volumes, and keeps owners, modes,
     times, links, extended attributes and holes. It removes nothing, and skips what is already right, so run it again
-    after an interruption.
+    after an interruption. If TO has a newer version of a file, nothing is copied. Exclude a database together with its
+    journal, which would corrupt a newer version.
 
     \b
-    Example:  quorate files copy past shop /photos
+    Example:  quorate files copy past shop /photos --exclude 'index.db*'
               quorate files copy shop shop / --to-volume archive
 
-    Exit codes: 0 all is there; 1 something is not, or a newer version was kept; 2 an option, a folder or PATH is wrong.
+    Exit codes: 0 all is there; 1 something is not, or TO has a newer version; 2 an option, a folder or PATH is wrong.
     """
     opened = partial(_opened, patience=options["patience"], timeout=options["timeout"], caller=Caller(uid=0))
     with opened(source, volume) as original, opened(target, to_volume or volume) as destination:
-        copy = ExactCopy(original, destination, path, overwrites=overwrites)
+        copy = ExactCopy(original, destination, path, overwrites=options["overwrites"], excluded=options["exclude"])
         _copy(copy, [copy.task], options["as_json"])
 
 
@@ -300,6 +302,8 @@ def _copy(copy: Copy[P], tasks: list[Task[P]], as_json: bool) -> None:
 
     def progress() -> str:
         done, rate = tally.files + tally.unchanged, int(copy.bytes_moved / max(monotonic() - start, 0.1))
+        if copy.surveyed and not done + copy.bytes_moved:
+            return f"comparing: {counted(copy.surveyed, 'path')}"
         return f"copying: {counted(done, 'file')} done, {decimal(copy.bytes_moved)}, {decimal(rate)}/s"
 
     with _working(progress, as_json) as report:

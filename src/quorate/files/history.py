@@ -7,10 +7,10 @@ filled from the state at which the replay begins, and follows each call. SQLite 
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import cache
 from stat import S_IFDIR
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import asdict, fields
 
@@ -22,10 +22,10 @@ from quorate.files.engine.service import FileService
 from quorate.files.engine.transaction import Transaction
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import AnyOperation, decode_call, is_refusal
-from quorate.files.protocol.effects import CREATIONS, NameChange, changed_names
+from quorate.files.protocol.effects import CREATIONS, REMOVALS, changed_names
 from quorate.files.protocol.errors import Errno
 from quorate.files.protocol.limits import DEPTH_MAX
-from quorate.files.protocol.results import Entry, Result
+from quorate.files.protocol.results import Entry, Named, Result
 from quorate.store import Store
 from quorate.wording import printable
 
@@ -38,16 +38,27 @@ _CONTENTS: Final = ("data", "value")
 _UNSHOWN: Final = ("opened", "verifier", "time")
 _FINDING: Final = (op.GetRoot, op.SetVolume, op.Lookup, *CREATIONS)
 """The operations whose last path is what `FOUND` then stands for."""
+_PAUSE_MAX: Final = 10_000_000
+"""Microseconds after which a further removal in a tree is taken for another command."""
+
+
+class _Done(NamedTuple):
+    """What a step has returned, and when."""
+
+    result: Result
+    found: int
+    context: Context
 
 
 class _Names:
-    """All directory entries, on disk."""
+    """All directory entries, and the last removal of each path, on disk."""
 
     def __init__(self) -> None:
         self.database: Final = sqlite3.connect("")  # a temporary file, which needs no commit
         self.database.executescript(
             "CREATE TABLE names (directory, name, inode, PRIMARY KEY (directory, name)) WITHOUT ROWID;"
-            "CREATE INDEX by_inode ON names (inode)"
+            "CREATE INDEX by_inode ON names (inode);"
+            "CREATE TABLE removals (path PRIMARY KEY, uid, time, batch, is_scratch) WITHOUT ROWID"
         )
 
     def set(self, directory: int, name: bytes, inode: int | None) -> None:
@@ -55,6 +66,25 @@ class _Names:
             self.database.execute("DELETE FROM names WHERE directory = ? AND name = ?", (directory, name))
         else:
             self.database.execute("REPLACE INTO names VALUES (?, ?, ?)", (directory, name, inode))
+
+    def note_removal(self, path: str, uid: int, mtime: int, context: Context) -> None:
+        """A path that is removed again, just after it was written, is scratch, like the journal of a database."""
+        query = "REPLACE INTO removals VALUES (?1, ?2, ?3, ?4, ?5 AND ?1 IN (SELECT path FROM removals))"
+        is_fresh = context.time - mtime // 1000 < _PAUSE_MAX
+        self.database.execute(query, (path, uid, context.time, context.sequence_number, is_fresh))
+
+    def emptied_since(self, path: str, uid: int, context: Context) -> int:
+        """Return the batch in which the user began to remove this tree: going back from now, up to a pause."""
+        query = (
+            "SELECT time, batch FROM removals WHERE path > ?1 || '/' AND path < ?1 || '0' AND uid = ?2 "
+            "AND NOT is_scratch ORDER BY batch DESC"
+        )
+        time, batch = context.time, context.sequence_number
+        for earlier in self.database.execute(query, (path, uid)):
+            if time - earlier[0] > _PAUSE_MAX:
+                break
+            time, batch = earlier
+        return batch
 
     def paths_of(self, inode: int) -> str:
         """The path of an inode, or those of its hard links. One without a name is shown by its number."""
@@ -80,18 +110,13 @@ class PathNarrator:
         self._names = _Names()
         for entry in _all_names(service.store):
             self._names.set(*entry)
-        self._executed: list[tuple[bytes, list[list[NameChange]]]] = []
-        """The calls of this batch, with the changes of each step."""
+        self._executed: list[tuple[bytes, list[_Done]]] = []
+        """The calls of this batch, with the outcome of each step."""
 
     def execute(self, service: FileService, operation: bytes, context: Context) -> bytes:
         """Execute a call, and note how it changes names."""
-        steps: list[list[NameChange]] = []
-
-        def note(step: AnyOperation, result: Result, found: int) -> None:
-            roots = [(_VOLUMES, step.volume, found)] if isinstance(step, op.SetVolume) else []
-            steps.append([*roots, *changed_names(step, result)])
-
-        service.on_step = note
+        steps: list[_Done] = []
+        service.on_step = lambda _, result, found: steps.append(_Done(result, found, context))
         answer = service.execute(operation, context)
         self._executed.append((operation, [] if is_refusal(answer) else steps))
         return answer
@@ -101,17 +126,17 @@ class PathNarrator:
         executed, self._executed = self._executed, []
         return {id(operation): self.describe(operation, steps) for operation, steps in executed}
 
-    def describe(self, operation: bytes, changes: list[list[NameChange]] | None = None) -> str:
-        """Describe a call. Each step has the paths that the *changes* of the earlier ones have left."""
+    def describe(self, operation: bytes, outcomes: Sequence[_Done] = ()) -> str:
+        """Describe a call. Each step has the paths that the *outcomes* of the earlier ones have left."""
         if (call := decode_call(operation)) is None:
             return f"a malformed call of {len(operation)} bytes"
-        texts, found, changes_left = [], "inode 0", iter(changes or ())
+        texts, found, outcomes_left = [], "inode 0", iter(outcomes)
         for step in (*call.after, call.operation):
             paths, details = self._arguments(step, found)
+            if (done := next(outcomes_left, None)) is not None:
+                details += self._follow(step, done, paths, call.caller.uid)
             texts.append(" ".join([type(step).__name__, *paths, *details]))
             found = paths[-1] if isinstance(step, _FINDING) else found
-            for change in next(changes_left, ()):
-                self._names.set(*change)
         return f"uid {call.caller.uid}: {'; '.join(texts)}"
 
     def outcome(self, answer: bytes) -> tuple[str, bool]:
@@ -121,6 +146,19 @@ class PathNarrator:
     def close(self) -> None:
         """Remove the temporary database."""
         self._names.database.close()
+
+    def _follow(self, step: AnyOperation, done: _Done, paths: list[str], uid: int) -> list[str]:
+        """Apply a successful step to the index, and return what there is to remark on it."""
+        if isinstance(step, op.SetVolume):
+            self._names.set(_VOLUMES, step.volume, done.found)
+        for change in changed_names(step, done.result):
+            self._names.set(*change)
+        if isinstance(step, REMOVALS) and isinstance(done.result, Named):
+            mtime = 0 if isinstance(step, op.RemoveDirectory) else done.result.file.mtime  # emptying it has set that
+            self._names.note_removal(paths[0], uid, mtime, done.context)
+        if isinstance(step, op.RemoveDirectory):
+            return [f"(whole before batch {self._names.emptied_since(paths[0], uid, done.context)})"]
+        return []
 
     def _arguments(self, step: AnyOperation, found: str) -> tuple[list[str], list[str]]:
         """Return the paths that a step names, and its other arguments that differ from their defaults."""

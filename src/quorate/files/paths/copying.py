@@ -101,12 +101,14 @@ def plan(sources: list[Place], target: Place) -> list[Task[Place]]:
 class Copy(Generic[P]):
     """A recursive copy. Failed files are reported and skipped; only lack of space or a cluster failure aborts it.
 
-    It copies as `cp -r` does. `exact.ExactCopy` overrides the methods at the end."""
+    It copies as `cp -r` does. `exact.ExactCopy` overrides `_all`, and the methods at the end."""
 
     def __init__(self) -> None:
         self.tally: Final = Tally()
         self.bytes_moved = 0
         """Bytes copied so far, including those of incomplete files."""
+        self.surveyed = 0
+        """Paths that were looked at before the first change."""
         self._report: Callable[[OSError], None]
         self._lock = threading.Lock()
         self._is_over = False
