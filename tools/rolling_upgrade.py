@@ -6,12 +6,14 @@ everything that it was told. They go on while a replica is replaced and a settin
 0.3. The exit code is 1 if anything is lost, doubled or refused.
 
 With --short nothing is installed: the earlier version runs in Python, with the packages of this environment. Clients
-write less, and members and settings stay as they are.
+write less, and members and settings stay as they are. With --links a relay makes the links long, and there are four
+clients of each version; the members stay, as the relay has no links for others.
 """
 
 from __future__ import annotations
 
 import argparse
+import asyncio
 import json
 import shlex
 import socket
@@ -24,7 +26,9 @@ import venv
 from bisect import bisect_right
 from collections.abc import Callable
 from contextlib import ExitStack
+from itertools import product
 from pathlib import Path
+from random import Random
 from typing import Any, Final
 
 from quorate.cli.operations import redis_operation  # its former place: the earlier version runs this file too
@@ -136,8 +140,10 @@ def is_before_0_3(python: str) -> bool:
 class Upgrade:
     """One cluster, its processes and its clients."""
 
-    def __init__(self, service: str, old: str, place: Path, stack: ExitStack, is_short: bool) -> None:
-        self._is_short = is_short
+    def __init__(
+        self, service: str, old: str, place: Path, stack: ExitStack, is_short: bool, links: str | None
+    ) -> None:
+        self._is_short, self._links = is_short, links
         self._service, self._old, self._place, self._stack = service, old, place, stack
         self._replicas: dict[int, subprocess.Popen[bytes]] = {}
         self._clients: dict[str, subprocess.Popen[bytes]] = {}
@@ -147,10 +153,14 @@ class Upgrade:
         (self._place / "journal.py").write_text(JOURNAL)
         options = ("--service", self._service, "--port-base", str(_free_base()), *init_options)
         self._command(self._old, "init", "shop", *options)
+        if self._links is not None:
+            self._start_relay(self._links)
         for number in range(REPLICAS):
             self._start_replica(self._old, number)
         self._wait("the replicas", lambda: all(row["reachable"] for row in self._rows()))
-        for name, python in (("old-client", self._old), ("new-client", sys.executable)):
+        versions = ("old-client", self._old), ("new-client", sys.executable)
+        for (name, python), suffix in product(versions, ("", "-2", "-3", "-4") if self._links else ("",)):
+            name += suffix
             pace = ["--short"] if self._is_short else []
             self._clients[name] = self._start(name, python, __file__, *pace, "--write", self._service, name)
         self._go_on("all replicas have the earlier version")
@@ -161,10 +171,21 @@ class Upgrade:
             self._go_on(f"replica {number} has this version")
         self._go_on(self._command(sys.executable, "upgrade", "shop", "--timeout", str(PATIENCE)).strip())
         self._kill_and_restart()
-        if not self._is_short:
+        if not (self._is_short or self._links):
             self._reconfigure()
         for name in list(self._clients):
             self._finish(name)
+
+    def _start_relay(self, shape: str) -> None:
+        from quorate.folders.folder import load_configuration  # the earlier version runs this file too
+        from quorate.lab.relay import Relay
+        from quorate.lab.sites import draw_lines
+
+        folders = [self._place / "shop" / name for name in (*(f"replica-{n}" for n in range(REPLICAS)), "client")]
+        relay, loop = Relay(draw_lines(Random(shape), shape, REPLICAS, len(folders))), asyncio.new_event_loop()
+        loop.run_until_complete(relay.stand_between(load_configuration(folders[-1]), folders))
+        threading.Thread(target=loop.run_forever, daemon=True).start()
+        self._stack.callback(lambda: asyncio.run_coroutine_threadsafe(relay.close(), loop).result())
 
     def _reconfigure(self) -> None:
         if is_before_0_3(self._old):
@@ -202,7 +223,7 @@ class Upgrade:
 
     def _go_on(self, what: str) -> None:
         """Wait until the clients have written more, and all replicas have executed that."""
-        writes = SHORT_WRITES_A_STEP if self._is_short else WRITES_A_STEP
+        writes = SHORT_WRITES_A_STEP if self._is_short or self._links else WRITES_A_STEP
         wanted = {name: self._written(name) + writes for name in self._clients}
         self._wait("the clients", lambda: all(self._written(name) >= count for name, count in wanted.items()))
         mark = max(row.get("last_executed") or 0 for row in self._rows())
@@ -312,6 +333,7 @@ def main() -> int:
     parser.add_argument("--from", dest="commit", default=EARLIER, help=f"the earlier commit; {EARLIER} by default")
     parser.add_argument("--python", help="a Python that has the earlier version installed already")
     parser.add_argument("--tls", action="store_true", help="upgrade clusters with TLS")
+    parser.add_argument("--links", choices=("long", "narrow", "one-way", "uneven"), help="as for `quorate chaos`")
     parser.add_argument("--short", action="store_true", help="a short run that builds nothing, as in CI")
     parser.add_argument("--write", nargs=2, help=argparse.SUPPRESS)
     options = parser.parse_args()
@@ -333,9 +355,8 @@ def main() -> int:
         print(f"service {service}", flush=True)
         try:
             with ExitStack() as stack:
-                upgrade = Upgrade(
-                    service, old, Path(stack.enter_context(tempfile.TemporaryDirectory())), stack, options.short
-                )
+                place = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+                upgrade = Upgrade(service, old, place, stack, options.short, options.links)
                 upgrade.run(*(["--tls"] if options.tls else []))
         except Failed as error:
             print(f"FAILED: {error}", file=sys.stderr)

@@ -103,12 +103,8 @@ class Terms(NamedTuple):
         return draw_plan(self.seed, self.quorums, self.seconds, kinds if self.has_changes else ())
 
     def restores(self) -> list[Restore]:
-        """Generate the schedule of restores from a backup.
-
-        It is empty with --no-changes, and with --links: behind the relay each member's cluster.toml has different
-        addresses, and a restore needs identical files.
-        """
-        return draw_restores(self.seed, self.seconds) if self.has_changes and not self.links else []
+        """Generate the schedule of restores from a backup. It is empty with --no-changes."""
+        return draw_restores(self.seed, self.seconds) if self.has_changes else []
 
 
 @click.command()
@@ -187,7 +183,7 @@ def chaos(
 
     Among the faults, replicas are replaced, added and removed (not with --links), and settings change (not with
     --default-settings). Replicas start with random log levels. About every 100 seconds all are stopped or killed, and
-    the run continues on a cluster that is restored from their folders (not with --links). Incremental backups are
+    the run continues on a cluster that is restored from their folders. Incremental backups are
     collected throughout, and a restore to a random position is judged too (not with --default-settings).
 
     With the replicated classes of a module, callers make up calls from the types of the methods, and every answer has
@@ -329,10 +325,9 @@ async def _cluster(folder: Path, terms: Terms, gateways: Sequence[tuple[str, int
     async with AsyncExitStack() as stack:
         relay = None
         if terms.links is not None:
-            folders = [*cluster.replicas(), *(cluster.path / name for name in (*CLIENTS, *GATEWAYS))]
-            relay = Relay(draw_lines(Random(terms.seed), terms.links, terms.replicas, len(folders)))
+            nodes = terms.replicas + len(CLIENTS) + len(GATEWAYS)
+            relay = Relay(draw_lines(Random(terms.seed), terms.links, terms.replicas, nodes))
             stack.push_async_callback(relay.close)
-            await relay.stand_between(cluster.configuration, folders)
         machines = LocalMachines(
             cluster, gateways, logs, terms.why_no_partitions, terms.in_python, relay, classes, terms.seed
         )

@@ -15,6 +15,8 @@ from pathlib import Path
 from random import Random
 from typing import Final, cast
 
+from msgspec.structs import replace
+
 from quorate import native
 from quorate.address import Address
 from quorate.admin.members import change_members, change_settings
@@ -32,6 +34,7 @@ from quorate.folders.folder import (
     load_configuration,
     load_member,
     load_replica,
+    render_configuration,
 )
 from quorate.folders.member_folders import NO_KEY, create_member
 from quorate.lab.attack import namespaces
@@ -111,6 +114,8 @@ class LocalMachines:
 
     async def start_all(self, members: Sequence[int] = ()) -> None:
         """Start the replicas in *members* (by default the initial ones) and the gateways, and connect the clients."""
+        if self._relay is not None:
+            await self._relay.stand_between(load_configuration(self._cluster.client()), self._relayed_folders())
         for replica in members or range(self._cluster.configuration.replica_count):
             await self.start(replica)
         for gateway in range(self.gateway_count):
@@ -126,6 +131,9 @@ class LocalMachines:
         for child in running:
             await self._end(child, signal.SIGKILL)
         await self._children.stop()
+
+    def _relayed_folders(self) -> list[Path]:
+        return [*self._cluster.replicas(), *(self._cluster.path / name for name in (*CLIENTS, *GATEWAYS))]
 
     def _folder(self, replica: int) -> Path:
         return self._cluster.path / name_of(replica)
@@ -191,6 +199,9 @@ class LocalMachines:
         """
         for gateway in self._gateways.values():
             await self._end(gateway, signal.SIGKILL)
+        for folder in self._relayed_folders() if self._relay is not None else ():  # a restore needs equal files
+            direct = replace(load_configuration(folder), replicas=self._cluster.configuration.replicas)
+            (folder / CLUSTER_FILE).write_text(render_configuration(direct), encoding="utf-8")
         file = self._cluster.path.with_suffix(".backup")
         for replicas in (sources, members):
             summary = json.loads(await self.run("backup", *map(self._folder, replicas), file, "--replace", "--json"))
