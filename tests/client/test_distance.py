@@ -1,6 +1,7 @@
 """LINK-12 and RO-11 in the client, without a cluster."""
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 
@@ -44,6 +45,26 @@ def test_links_are_long_if_tcp_or_f_plus_1_replicas_say_so(tcp, pings, spacing):
         assert distance.spacing() == 0
         await turns()
         assert (distance.spacing(), distance.spacing_if_slow()) == (spacing, 0)
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize(("connections", "sessions"), [(0, 2), (1, 10), (100, 10), (200, 5), (1024, 2)])
+def test_many_connections_stay_within_the_sessions_of_their_key(connections, sessions):
+    async def run():
+        cluster = _Cluster(sessions=2)
+        cluster.coalescer.distance = SimpleNamespace(spacing_if_slow=lambda: 1, connections=connections)
+        cluster.is_answering, calls = False, []
+        for _ in range(12):
+            calls.append(cluster.submit(b"write"))
+            await asyncio.sleep(0.002)
+            held = [one for one in cluster.unanswered if one.session]
+            cluster.unanswered = [one for one in cluster.unanswered if not one.session]
+            cluster.answer()
+            cluster.unanswered += held
+        assert cluster.coalescer._concurrency() == sessions >= len(cluster.coalescer._lanes)
+        for call in calls:
+            call.cancel()
 
     asyncio.run(run())
 

@@ -105,7 +105,7 @@ def test_a_file_that_is_not_written_again_yet_blocks_restarts(cluster_folder: Cl
 def test_nothing_is_affirmed_of_a_replica_that_does_not_answer(cluster_folder: ClusterFolder) -> None:
     checks = examine(evidence_of(cluster_folder, [*answers_of(4)[:3], SILENT]))
     unknown = {check.name for check in checks if check.answer == "unknown"}
-    assert unknown == {"primary", "lag", "disks", "clocks", "versions", "restore"}
+    assert unknown == {"lag", "disks", "clocks", "versions", "restore"}
 
 
 def test_a_dead_link_is_named(cluster_folder: ClusterFolder) -> None:
@@ -125,8 +125,7 @@ def test_one_accuser_convicts_nobody(cluster_folder: ClusterFolder) -> None:
 def test_older_replicas_leave_questions_open(cluster_folder: ClusterFolder) -> None:
     answers = [{name: each[name] for name in each.keys() - {"peers", "disk"}} for each in answers_of(4)]
     checks = examine(evidence_of(cluster_folder, answers))
-    assert exit_code(checks) == 0
-    assert [check.name for check in checks if check.answer != "yes"] == ["primary", "disks", "restore"]
+    assert (exit_code(checks), [check.name for check in checks if check.answer != "yes"]) == (0, ["disks", "restore"])
 
 
 @pytest.mark.parametrize(("hosts", "code"), [("aabc", 3), ("abcd", 0), ("a", 0)])

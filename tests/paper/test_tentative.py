@@ -7,6 +7,7 @@ import pytest
 from quorate.config import Settings
 from quorate.core import view_change
 from quorate.core.effects import Persist, SendReply
+from quorate.core.estimates import length_of
 from quorate.core.links import Link
 from quorate.core.log import open_batch
 from quorate.core.normal_case import SPACED_BATCHES_MAX, can_wait
@@ -190,7 +191,7 @@ def test_link_12_on_long_links_the_primary_proposes_at_even_intervals(rules, rou
     links = group.core(0).links
     for peer, took in (1, 500_000), (2, round_trip), (3, 1000):
         links.opened[peer] = link = Link(1_000_000)
-        link.fastest = took
+        link.fastest = [took] * 3
     links.reconsider(1)
     group.reaches = lambda sender, receiver, message: False
     proposed = []
@@ -201,6 +202,14 @@ def test_link_12_on_long_links_the_primary_proposes_at_even_intervals(rules, rou
             group.advance(10)
     assert proposed[:5] == [min(count, batches) for count in (1, 2, 2, 3, 4)]
     assert proposed[-1] == batches
+
+
+@pytest.mark.parametrize(
+    ("fastest", "length"),
+    [([], None), ([300], 300), ([80_000], None), ([24_000, 40_000, 474_000], None), ([80_000] * 3, 80_000)],
+)
+def test_link_12_the_scattered_delays_of_a_busy_peer_make_no_link_long(fastest, length) -> None:
+    assert length_of(fastest) == length
 
 
 def test_tent_2_what_changes_the_core_for_good_is_not_executed_tentatively() -> None:

@@ -211,7 +211,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     **dict.fromkeys(["services", *INNER_PARTS], CORE_PORTS),
     "redis.engine": CORE_PORTS,
     "files.engine": CORE_PORTS,
-    "client": {*CORE_PORTS, "estimates"},
+    "client": {*CORE_PORTS, "estimates", "sessions"},
     "objects": CORE_PORTS,
     "proofs": {*CORE_PORTS, "attestation", "new_view"},
     "admin": {*CORE_PORTS, "agreed_time"},

@@ -113,7 +113,7 @@ class AsyncClient:
         self._mailbox = self._make_mailbox()
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
-        self._coalescer.spacing = self._distance.spacing_if_slow
+        self._coalescer.distance = self._distance
         self._receipts = Receipts(configuration, self._make_solo_session, self.inspections, reach)
         reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing, self._may_probe)
         self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self.inspections.ask)

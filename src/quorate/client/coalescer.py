@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from quorate.client.advice import Advice
 from quorate.client.audit import Audit
+from quorate.client.distance import Distance
 from quorate.client.gathering import Gathering
 from quorate.client.operation_queue import append_if_it_fits, moved_to, offer, queue_of
 from quorate.client.session import Completed, Failed, SendRequest, Session
@@ -31,6 +32,7 @@ from quorate.client.waiting import (
 )
 from quorate.config import ClusterConfiguration
 from quorate.core.estimates import SENDS_PER_ROUND_TRIP
+from quorate.core.sessions import connections_max
 from quorate.errors import (
     CallAborted,
     ClusterReplaced,
@@ -122,8 +124,7 @@ class Coalescer:
         """The native reply verifier and counter. If None, all replies are handled in Python."""
         self.launch: Launch | None = None
         """The native sender, which also delivers results to callers. If None, Python does both."""
-        self.spacing: Callable[[], int] = int
-        """Returns the pause between two requests on long links, or else 0."""
+        self.distance: Distance | None = None
         self._limits = limits
         self._reach = reach
         """Reports the connected replicas, for timeout messages."""
@@ -194,6 +195,10 @@ class Coalescer:
         """Raise RequestRefused if the replicas refuse to serve this client."""
         if self._refusal is not None:
             raise copy(self._refusal)
+
+    def spacing(self) -> int:
+        """LINK-12: return the pause between two requests on long links, or else 0."""
+        return 0 if self.distance is None else self.distance.spacing_if_slow()
 
     def is_writing(self) -> bool:
         """Whether a write is queued or in flight, and is not stalled."""
@@ -342,11 +347,16 @@ class Coalescer:
         return max(larger) + _HOLD_MICROSECONDS if larger else 0
 
     def _concurrency(self) -> int:
-        """Return how many requests may be in flight. Large ones fill a long link without further sessions."""
+        """Return how many requests may be in flight. Large ones fill a long link without further sessions.
+
+        A key has room for two sessions on each of its connections. All connections together take half of that room for
+        further ones, so that those that come later find some.
+        """
         sessions = self._limits.sessions
-        if len(self._lanes) >= sessions > 1 and self.spacing():
+        if len(self._lanes) >= sessions > 1 and self.spacing() and self.distance and self.distance.connections:
             size = sum(len(waiting.operation) for lane in self._lanes for waiting in lane.carried)
-            sessions = max(sessions, _SPACED_SESSIONS if size < _LARGE_BYTES else 0)
+            share = connections_max(self._sessions_max) // self.distance.connections
+            sessions = max(sessions, min(share, _SPACED_SESSIONS) if size < _LARGE_BYTES else 0)
         return min(sessions, self._sessions_max)  # one more would close a session that is in use
 
     def _begin(self, lane: _Lane, now: int) -> None:

@@ -11,8 +11,9 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
+from quorate import features
 from quorate.client.pacing import Pacing
-from quorate.core.estimates import LONG_ROUND_TRIP, confirmed_round_trip, spacing_for
+from quorate.core.estimates import LONG_ROUND_TRIP, largest_confirmed, spacing_for
 from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
 from quorate.messages.report import Report
@@ -40,7 +41,10 @@ class Distance:
         self._loop = asyncio.get_running_loop()
         self._asked: list[asyncio.Task[None]] = []
         self._by_replica: dict[int, int] = {}
+        self._connections: dict[int, int] = {}
         self._spacing = 0
+        self.connections = 0
+        """How many connections of clients the replicas have, if the state format lets each have many sessions."""
         self._pause, self._next_round = FIRST_PAUSE_SECONDS, 0.0
 
     def spacing(self) -> int:
@@ -60,6 +64,7 @@ class Distance:
         """Forget the replicas of an earlier configuration. The spacing holds until the new ones answer."""
         self.close()
         self._by_replica.clear()
+        self._connections.clear()
         self._pause, self._next_round = FIRST_PAUSE_SECONDS, 0.0
 
     def close(self) -> None:
@@ -69,12 +74,15 @@ class Distance:
 
     async def _ask(self, replica: int) -> None:
         with suppress(RequestFailed):
-            peers = (await self._inspect(replica)).peers or {}
-            own = self._round_trips()
+            report = await self._inspect(replica)
+            own, peers = self._round_trips(), report.peers or {}
             faults = quorums_of(len(own)).faults
-            onward = confirmed_round_trip((_microseconds(peer.ping_seconds) for peer in peers.values()), faults)
+            onward = largest_confirmed((_microseconds(peer.ping_seconds) for peer in peers.values()), faults)
             self._by_replica[replica] = max(_microseconds(own[replica]), onward)
-            self._spacing = spacing_for(confirmed_round_trip(self._by_replica.values(), faults))
+            self._spacing = spacing_for(largest_confirmed(self._by_replica.values(), faults))
+            if (report.state_format or 0) >= features.LASTING_SESSIONS:
+                self._connections[replica] = report.client_links or 0
+            self.connections = largest_confirmed(self._connections.values(), faults)
 
 
 def _microseconds(seconds: float | None) -> int:

@@ -8,15 +8,15 @@ LINK-2  The time for a round trip is 1.5 times the shortest of the last four, an
         trip for each 64 KiB, as TCP needs for a small window. Within one site both are 0.
 LINK-3  A peer can be slow on purpose. So its link counts for at most 16 times the (f + 1)-th slowest link, which is no
         slower than some link to a correct replica. Within one site a liar gains nothing.
-LINK-12 Links are long if the (f + 1)-th slowest has never had a round trip below 15 ms. Load only adds to a round trip,
-        so a busy cluster in one site has no long links. On long links a primary proposes, and a client sends, once in
-        each eighth of that round trip, without waiting for what is in progress.
+LINK-12 A link's length is its shortest round trip, once two others came close to that: a busy peer's delays scatter.
+        Links are long if the (f + 1)-th longest has 15 ms. Then a primary proposes, and a client sends, once in each
+        eighth of that round trip, without waiting for what is in progress.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 BLOCK_BYTES: Final = 64 << 10
@@ -33,6 +33,7 @@ UNEVEN: Final = 16
 ms in one cluster."""
 LONG_ROUND_TRIP: Final = 15_000
 SENDS_PER_ROUND_TRIP: Final = 8
+FASTEST_KEPT: Final = 3
 
 
 class Estimate(NamedTuple):
@@ -111,10 +112,16 @@ def believed(measured: Mapping[int, Estimate], faults: int) -> tuple[Estimate, d
     }
 
 
-def confirmed_round_trip(round_trips: Iterable[int], faults: int) -> int:
-    """Return the (f + 1)-th longest round trip, which faulty replicas cannot inflate, or 0 if there are too few."""
-    longest = sorted(round_trips, reverse=True)
-    return longest[faults] if len(longest) > faults else 0
+def length_of(fastest: Sequence[int]) -> int | None:
+    """LINK-12: return a link's round trip without load, from its shortest ones, or None if these may be due to load."""
+    is_steady = len(fastest) == FASTEST_KEPT and 4 * fastest[-1] <= 5 * fastest[0]
+    return fastest[0] if is_steady or (fastest and fastest[0] < LONG_ROUND_TRIP) else None
+
+
+def largest_confirmed(values: Iterable[int], faults: int) -> int:
+    """Return the (f + 1)-th largest value, which faulty replicas cannot inflate, or 0 if there are too few."""
+    largest = sorted(values, reverse=True)
+    return largest[faults] if len(largest) > faults else 0
 
 
 def spacing_for(round_trip: int) -> int:

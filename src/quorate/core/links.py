@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from quorate.core.estimates import NEARBY, Estimate, Estimator, believed, confirmed_round_trip, spacing_for
+from quorate.core.estimates import NEARBY, Estimate, Estimator, believed, largest_confirmed, length_of, spacing_for
 
 UNDER_WAY_MAX: Final = 1024
 """Maximum number of entries in `Link.asked`, and in `Link.lacked`."""
@@ -31,8 +31,8 @@ class Link:
 
     def __init__(self, timeout: int) -> None:
         self.estimator: Final = Estimator(timeout)
-        self.fastest: int | None = None
-        """The shortest round trip that this connection has ever had."""
+        self.fastest: list[int] = []
+        """The shortest round trips that this connection has ever had, in order."""
         self.pinged = 0
         """Send timestamp of the last PING. Timestamps increase."""
         self.first_pinged = 0
@@ -79,11 +79,12 @@ class Links:
         """Recompute the estimates after a link's measurement has changed."""
         measured = {peer: link.estimator.estimate for peer, link in self.opened.items() if link.ponged}
         self._usual, self._believed = believed(measured, faults)
-        self.spacing = spacing_for(confirmed_round_trip(self.round_trips().values(), faults))
+        self.spacing = spacing_for(largest_confirmed(self.round_trips().values(), faults))
 
     def round_trips(self) -> dict[int, int]:
-        """Return the shortest round trip to each peer that has answered a PING."""
-        return {peer: link.fastest for peer, link in self.opened.items() if link.fastest is not None}
+        """Return the length of each link for which that is known."""
+        lengths = {peer: length_of(link.fastest) for peer, link in self.opened.items()}
+        return {peer: length for peer, length in lengths.items() if length is not None}
 
 
 def remember(table: dict[Subject, Sent], subject: Subject, sent: Sent) -> None:

@@ -24,7 +24,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from quorate.core.context import MILLISECOND, Core
-from quorate.core.estimates import BLOCK_BYTES
+from quorate.core.estimates import BLOCK_BYTES, FASTEST_KEPT
 from quorate.core.links import Link, Sent, Subject, remember
 from quorate.core.ports import Opened
 from quorate.messages.protocol import FetchBatches
@@ -110,7 +110,7 @@ def on_ping_or_pong(core: Core, opened: Opened) -> None:
     elif link is not None and link.ponged < (number := int.from_bytes(stamp, "big")) <= link.pinged:
         before, took = (link.estimator.estimate, link.fastest), max(0, core.now - number)
         link.estimator.note(took, link.brought, core.now)
-        link.fastest = took if link.fastest is None else min(took, link.fastest)
+        link.fastest = sorted([*link.fastest, took])[:FASTEST_KEPT]
         is_news = (link.estimator.estimate, link.fastest) != before
         link.ponged, link.brought = number, 0
         link.asked = {subject: sent for subject, sent in link.asked.items() if sent.stamp > number}

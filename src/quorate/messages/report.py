@@ -91,7 +91,7 @@ class Heard(Struct, frozen=True):
     round_trip_seconds: _Seconds | None = None
     brings_bytes: bool = False
     ping_seconds: _Seconds | None = None
-    """The shortest round trip of a PING on this link. Unlike TCP's, it does not end at a proxy."""
+    """The round trip of a PING without load (LINK-12). Unlike TCP's, it does not end at a proxy."""
 
 
 class Disk(Struct, frozen=True):

@@ -154,14 +154,10 @@ def _why_out(replica: Replica, report: Health) -> str | None:
 
 
 def _links(case: _Case) -> Trial:
-    return Trial(case.is_comparable, _all("now", describe_links(case.report.dead_links)))
-
-
-def _placement(case: _Case) -> Trial:
     delays, primary = placement.delays_between(case.replicas), case.report.primary
-    if delays is None or primary is None:
-        return Trial(False, [])
-    return Trial(True, _all("note", filter(None, [placement.advice(delays, case.report.n, primary)])))
+    advice = None if delays is None or primary is None else placement.advice(delays, case.report.n, primary)
+    notes = [] if advice is None else [Finding("note", advice)]
+    return Trial(case.is_comparable, _all("now", describe_links(case.report.dead_links)) + notes)
 
 
 def _margin(case: _Case) -> Trial:
@@ -342,7 +338,6 @@ def _restore(case: _Case) -> Trial:
 QUESTIONS: Final[dict[str, tuple[str, Callable[[_Case], Trial]]]] = {
     "replicas": ("Do all replicas answer, in one view?", _replicas),
     "links": ("Do those that answer hear each other?", _links),
-    "primary": ("Is the primary well placed?", _placement),
     "margin": ("Can another replica fail, if the cluster is large enough for that?", _margin),
     "progress": ("Are operations executed?", _progress),
     "lag": ("Have all caught up?", _lag),

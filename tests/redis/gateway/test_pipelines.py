@@ -10,9 +10,12 @@ from quorate.redis.gateway.pipelines import LONG_PIPELINE_BYTES_MAX, long_pipeli
 from quorate.redis.gateway.scanner import Scanner
 
 
-@pytest.mark.parametrize(("size", "counts"), [(1000, range(250, 260)), (1, range(4096, 6000))])
-def test_bytes_and_commands_are_bounded(size, counts):
-    command, scanner = encode_command([b"SET", b"k", bytes(size)]), Scanner(SPECIAL_NAMES)
+@pytest.mark.parametrize(
+    ("name", "size", "counts"),
+    [(b"SET", 1000, range(250, 260)), (b"SET", 1, range(4096, 6000)), (b"EVALSHA", 40, range(400, 500))],
+)
+def test_bytes_commands_and_scripts_are_bounded(name, size, counts):
+    command, scanner = encode_command([name, b"k", bytes(size)]), Scanner(SPECIAL_NAMES)
     scanner.feed(command * (2 * LONG_PIPELINE_BYTES_MAX // len(command)))
     count, rest = divmod(len(take_pipeline(scanner, LONG_PIPELINE_BYTES_MAX)), len(command))
     assert (count in counts, rest) == (True, 0)

@@ -7,6 +7,7 @@ from typing import Final
 from quorate.gateways.weight import Weight
 from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.scanner import Scanner
+from quorate.redis.gateway.script_weight import script_weight
 
 PIPELINE_BYTES_MAX: Final = 32 * 1024
 """Maximum size of the pipelined commands sent as one operation, typically a few hundred.
@@ -27,11 +28,14 @@ def long_pipeline_bytes(weight: Weight, limits: GatewayLimits) -> int:
 
 
 def take_pipeline(scanner: Scanner, bytes_max: int) -> bytes:
-    """Consume about *bytes_max* bytes of plain commands, and not many more than `LONG_PIPELINE_COMMANDS`."""
-    pipeline = scanner.take_run(min(bytes_max, PIPELINE_BYTES_MAX))
-    # Each command begins with an asterisk. One in a value only makes the pipeline shorter.
-    while PIPELINE_BYTES_MAX <= len(pipeline) < bytes_max and pipeline.count(b"\r\n*") < LONG_PIPELINE_COMMANDS:
-        if not (run := scanner.take_run(min(bytes_max - len(pipeline), PIPELINE_BYTES_MAX))):
+    """Consume about *bytes_max* bytes of plain commands. Beyond `PIPELINE_BYTES_MAX`, many commands or scripts end the
+    pipeline sooner."""
+    pipeline = run = scanner.take_run(min(bytes_max, PIPELINE_BYTES_MAX))
+    room, commands = bytes_max, 0
+    while len(run) >= PIPELINE_BYTES_MAX and len(pipeline) < bytes_max:
+        room -= len(run) + script_weight(run)
+        commands += run.count(b"\r\n*")  # an asterisk begins each; one in a value only shortens the pipeline
+        if room <= 0 or commands >= LONG_PIPELINE_COMMANDS:
             break
-        pipeline += run
+        pipeline += (run := scanner.take_run(min(room, PIPELINE_BYTES_MAX)))
     return pipeline

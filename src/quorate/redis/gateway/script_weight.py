@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from quorate.redis.gateway.pipelines import LONG_PIPELINE_BYTES_MAX
 from quorate.redis.gateway.tools.rules import SCRIPTS
 
 SCRIPT_BYTES: Final = 2 << 10
+_SEARCHED_BYTES: Final = 512 << 10
+"""More than any pipeline has. Beyond that there is only one large value."""
 _SCRIPT_NAME: Final = re.compile(f"\r\n(?i:{'|'.join(sorted(SCRIPTS))})\r\n".encode())
 
 
@@ -17,4 +18,4 @@ def script_weight(commands: bytes) -> int:
 
     Scripts are found by a regex, without parsing. A false match only makes the gateway send shorter pipelines.
     """
-    return SCRIPT_BYTES * len(_SCRIPT_NAME.findall(commands, 0, LONG_PIPELINE_BYTES_MAX))
+    return SCRIPT_BYTES * len(_SCRIPT_NAME.findall(commands, 0, _SEARCHED_BYTES))
