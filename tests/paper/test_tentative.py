@@ -19,6 +19,7 @@ from quorate.messages.protocol import (
     Chosen,
     Commit,
     Decided,
+    FetchState,
     Message,
     Prepare,
     PrePrepare,
@@ -202,6 +203,20 @@ def test_link_12_on_long_links_the_primary_proposes_at_even_intervals(rules, rou
             group.advance(10)
     assert proposed[:5] == [min(count, batches) for count in (1, 2, 2, 3, 4)]
     assert proposed[-1] == batches
+
+
+@BOTH_RULES
+def test_link_12_no_further_batches_are_proposed_while_a_peer_catches_up(rules) -> None:
+    """A distant one fetches 64 batches in each of its round trips, and would never draw level."""
+    group = Group(4, Settings(batches_in_flight=2), rules=rules)
+    session = group.open_session()
+    group.core(0).links.spacing = 10_000
+    group.say(3, FetchState(0, (), 3), 0)
+    group.reaches = lambda sender, receiver, message: False
+    for timestamp in range(1, 10):
+        group.submit(group.request((b"add 1",), session, timestamp), 0)
+        group.advance(10)
+    assert group.core(0).log.highest_proposed == 1 + 2
 
 
 @pytest.mark.parametrize(

@@ -242,7 +242,7 @@ pub struct State {
     pub timers: Timers,
     /// `Core.network`. Only Python changes it.
     pub network: Estimate,
-    /// `Links.spacing`. Only Python changes it.
+    /// `Core.spacing`. Only Python changes it.
     pub spacing: i64,
 
     pub time: AgreedTime,

@@ -275,6 +275,14 @@ class Core:
         return self.links.to(self.primary)
 
     @property
+    def spacing(self) -> int:
+        """LINK-12: the pause between two proposals beyond `batches_in_flight`, or 0 if there are none.
+
+        There are none while a peer catches up from the backlog. A distant one could not fetch that many batches.
+        """
+        return 0 if self.backlog.leases else self.links.spacing
+
+    @property
     def patience(self) -> int:
         """Microseconds to wait for a message that may merely be late, such as a large request that its client
         broadcasts (SEP-3).

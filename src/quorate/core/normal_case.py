@@ -113,8 +113,7 @@ def next_proposal_at(core: Core) -> int | None:
     excess = core.next_sequence_number - 1 - core.last_executed - filling - core.settings.batches_in_flight
     if excess < 0:
         return core.now
-    spacing = core.links.spacing
-    return core.proposed_at + spacing if spacing and excess < SPACED_BATCHES_MAX else None
+    return core.proposed_at + core.spacing if core.spacing and excess < SPACED_BATCHES_MAX else None
 
 
 def propose_batch(core: Core, requests: list[Waiting]) -> None:

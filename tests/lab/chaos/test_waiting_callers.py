@@ -85,6 +85,8 @@ PUSHED = ("a: push queue 1", "a: push queue 2", "b: push queue 3")
         (("c: pop queue > 1", "d: pop queue > 1", "e: rest queue > 2 3"), "1 was delivered 2 times"),
         (("c: pop queue > 4", "e: rest queue > 1 2 3"), "4 was never pushed"),
         (("c: pop queue > 2", "c: pop queue > 1", "e: rest queue > 3"), "no order explains"),
+        (("d: pop queue > ?", "c: pop queue > 2", "c: pop queue > 1", "e: rest queue > 3"), ""),
+        (("c: pop queue > 2", "c: pop queue > 1", "d: pop queue > ?", "e: rest queue > 3"), "no order explains"),
     ],
 )
 def test_elements_of_a_queue(after: tuple[str, ...], problem: str) -> None:

@@ -17,6 +17,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
+from math import inf
 from typing import Final
 
 from quorate.lab.chaos.history import OperationRecord
@@ -40,7 +41,9 @@ def wrong_with_queue(records: Sequence[OperationRecord]) -> list[str]:
             f"{len(lost)} elements were pushed and reached nobody, and only {unknown} callers do not know what they "
             f"got: {' '.join(lost[:_PROBLEMS_MAX])}"
         )
-    return [f"queue: {one}" for one in (*problems[:_PROBLEMS_MAX], *_disorder(pushed, takers.values()))]
+    put_back = _maybe_put_back(records, pushed)
+    ordered = ([text for text in texts if text not in put_back] for texts in takers.values())
+    return [f"queue: {one}" for one in (*problems[:_PROBLEMS_MAX], *_disorder(pushed, ordered))]
 
 
 def wrong_with_messages(records: Sequence[OperationRecord]) -> list[str]:
@@ -68,6 +71,26 @@ def _received(records: Sequence[OperationRecord], verb: str) -> dict[str, list[s
         if record.verb == verb and record.result is not None:
             received[record.caller].append(record.result)
     return received
+
+
+def _maybe_put_back(records: Sequence[OperationRecord], pushed: dict[str, OperationRecord]) -> set[str]:
+    """Return the elements that a pop of unknown outcome may have taken. Its gateway puts such an element back, and
+    later ones may pass it meanwhile. The pop can take effect until its caller is answered again."""
+    pops = sorted((record for record in records if record.verb == "pop"), key=lambda record: record.invoked)
+    unknown_since: dict[str, int] = {}
+    spans: list[tuple[int, float]] = []
+    for pop in pops:
+        if pop.returned is None:
+            unknown_since.setdefault(pop.caller, pop.invoked)
+        elif pop.caller in unknown_since:
+            spans.append((unknown_since.pop(pop.caller), pop.returned))
+    spans += [(since, inf) for since in unknown_since.values()]
+    return {
+        pop.result
+        for pop in pops
+        if pop.result in pushed and pop.returned is not None
+        if any(since < pop.returned and pushed[pop.result].invoked < until for since, until in spans)
+    }
 
 
 def _left_out(published: dict[str, OperationRecord], texts: Sequence[str]) -> list[str]:
