@@ -5,7 +5,9 @@ import sys
 from dataclasses import asdict
 from pathlib import Path
 
-from quorate.lab.chaos.upgrades import WorkingCopy, upgradable_module
+import pytest
+
+from quorate.lab.chaos.upgrades import WorkingCopy, upgradable_module, with_endless_calls
 
 SOURCE = """
 import dataclasses
@@ -34,3 +36,11 @@ def test_each_version_adds_a_field_to_the_copy_alone(tmp_path, monkeypatch):
     assert (copy.folder / "prices.json").read_text() == "{}"
     assert not (copy.folder / "crates.versions").exists()
     assert [upgradable_module(name) for name in ("redis", "json", "crates:Crate")] == [None] * 3
+
+
+@pytest.mark.parametrize("head", ["", '\ufeff"""A script."""\nfrom __future__ import annotations\n'])
+def test_a_script_defines_the_endless_calls_before_it_connects(head, tmp_path):
+    script = tmp_path / "script.py"
+    script.write_bytes(with_endless_calls(f"{head}raise SystemExit(dir())\n".encode()))
+    with pytest.raises(SystemExit, match="ChaosCounter"):
+        runpy.run_path(str(script))

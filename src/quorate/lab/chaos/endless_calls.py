@@ -92,7 +92,7 @@ class ChaosCounter:
             self.add()
             _chaos_refresh(_chaos_loop)
 """
-"""Appended to the copy of the user's module, since replicas never interrupt Quorate's own code. A process that goes on
+"""Added to the copy of the user's module, since replicas never interrupt Quorate's own code. A process that goes on
 after an interrupt has a torn cache, and counts wrongly."""
 _SLOW_CALLS: Final = 6
 TIMEOUT_SECONDS: Final = 170.0

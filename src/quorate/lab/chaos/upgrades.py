@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ast
 import re
+from codecs import BOM_UTF8
 from pathlib import Path
 from typing import Final
 
@@ -21,6 +23,19 @@ def upgradable_module(service: str) -> Path | None:
     return module if module and module.suffix == ".py" and root_of(module) == Path.cwd() else None
 
 
+def with_endless_calls(source: bytes) -> bytes:
+    """Add the class of `endless_calls` after the module's docstring and leading imports. It cannot go at the end: a
+    replica loads a script only up to the point where it connects."""
+    module, end = ast.parse(source), 0
+    statements = module.body[ast.get_docstring(module) is not None :]
+    for node in module.body:
+        if node in statements and not isinstance(node, ast.Import | ast.ImportFrom):
+            break
+        end = node.end_lineno or end
+    lines = source.removeprefix(BOM_UTF8).splitlines(keepends=True)
+    return b"".join([*lines[:end], endless_calls.SOURCE, *lines[end:]])
+
+
 def version_source(source: bytes, version: int) -> bytes:
     """Return *source* with *version* extra fields at each `# chaos: add fields` comment, and the same methods."""
     fields = b"".join(b"added_%d: int = %d; " % (number, number) for number in range(1, version + 1))
@@ -33,7 +48,7 @@ class WorkingCopy:
     def __init__(self, module: Path, folder: Path) -> None:
         self.folder: Final = folder
         self._module = folder / path_below_root(module)
-        self._source = module.read_bytes() + endless_calls.SOURCE
+        self._source = with_endless_calls(module.read_bytes())
         files = files_of(module)
         for name, source in files.items():
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
