@@ -141,7 +141,7 @@ class Upgrade:
     """One cluster, its processes and its clients."""
 
     def __init__(
-        self, service: str, old: str, place: Path, stack: ExitStack, is_short: bool, links: str | None
+        self, service: str, old: str, place: Path, stack: ExitStack, is_short: bool, links: str | None = None
     ) -> None:
         self._is_short, self._links = is_short, links
         self._service, self._old, self._place, self._stack = service, old, place, stack

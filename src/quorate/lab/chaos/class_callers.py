@@ -26,7 +26,7 @@ from quorate.lab.attack.callers import now
 from quorate.lab.chaos.history import OperationRecord
 from quorate.lab.chaos.workload import BURST_SHARE, PATIENCE_SECONDS, BaseWorkload, patient_among
 from quorate.messages.access import Grant
-from quorate.objects.calls import Call, Returned, decode_answer, decode_calls, encode, encode_plain
+from quorate.objects.calls import Call, RaisedWithFrames, Returned, decode_answer, decode_calls, encode, encode_plain
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.idempotency import KEEP_SECONDS_MAX, with_key, without_key
 from quorate.services.loading import load_service
@@ -76,7 +76,8 @@ class ObjectModel:
         for replica in self._replicas:
             replica.raise_token_floor(token_floor)
         answers = {
-            replica.execute(operation, context) for replica, context in zip(self._replicas, _CONTEXTS, strict=True)
+            _without_frames(replica.execute(operation, context))
+            for replica, context in zip(self._replicas, _CONTEXTS, strict=True)
         }
         is_alone = not any(one.objects_opened or one.next_deadline() is not None for one in self._replicas)
         self.is_foreseeable = self.is_foreseeable and len(answers) == 1 and is_alone
@@ -174,7 +175,7 @@ class ClassCallers(BaseWorkload):
                 if None in (answers := [model.answer(operation, floor) for model in models]):
                     break
                 judged.add(one.name)
-                answer = await client.submit(operation, max(PATIENCE_SECONDS), only_reads=False)
+                answer = _without_frames(await client.submit(operation, max(PATIENCE_SECONDS), only_reads=False))
                 if answer not in answers:
                     problems.append(_mismatch(models[0], operation, answer, set(answers)))
                     break
@@ -253,7 +254,7 @@ class ClassCallers(BaseWorkload):
             raise
         result = repr(answer)[:_SHOWN]
         self._records.append(msgspec.structs.replace(record, returned=now(), result=result))
-        return answer
+        return _without_frames(answer)
 
     def _compare(self, expected: ObjectModel, operation: bytes, answer: bytes, possible: set[bytes | None]) -> None:
         if answer in possible or None in possible:
@@ -279,6 +280,16 @@ def _classes(service: str) -> ObjectsService:
             f"--service {service}: chaos works on {able}, on objects, and on a module with replicated classes"
         )
     return found
+
+
+def _without_frames(answer: bytes) -> bytes:
+    """Remove an exception's traceback: the replicas run a copy of the module that has more lines than the models'."""
+    decoded = decode_answer(answer)
+    return (
+        encode_plain(RaisedWithFrames(decoded.index, decoded.error))
+        if isinstance(decoded, RaisedWithFrames)
+        else answer
+    )
 
 
 def _mismatch(expected: ObjectModel, operation: bytes, answer: bytes, possible: set[bytes | None]) -> str:
