@@ -40,18 +40,18 @@ def world_with(fault):
     return World(replace(PLAN, service=SERVICE, faults=(fault,), clients=clients))
 
 
-def test_a_full_disk_refuses_the_nodes_of_a_store():
-    def fill_while_a_checkpoint_is_written():
-        node = world.replicas[2]
-        if node.service.tree.nodes._unwritten:
-            node.disk.is_full = True
-            seen.append(dict(node.disk.store.values))
-            world.schedule(world.now + 100_000, lambda: seen.append(dict(node.disk.store.values)))
-        else:
-            world.schedule(world.now + 50, fill_while_a_checkpoint_is_written)
+def test_a_full_disk_refuses_the_nodes_of_a_store(monkeypatch):
+    def fill_while_a_checkpoint_is_written(changes):
+        if world.now > 50_000 and not seen:
+            disk.is_full = True
+            seen.append(dict(disk.store.values))
+            world.schedule(world.now + 100_000, lambda: seen.append(dict(disk.store.values)))
+        write(changes)
 
     world, seen = world_with(FullDisk(400_000, 400_001, 2)), []
-    world.schedule(50_000, fill_while_a_checkpoint_is_written)
+    disk = world.replicas[2].disk
+    write = disk.store.write
+    monkeypatch.setattr(disk.store, "write", fill_while_a_checkpoint_is_written)
     assert world.run().verdicts == ()
     assert seen[0] == seen[1] != world.replicas[2].disk.store.values
     assert world.happened["full store"]

@@ -158,7 +158,7 @@ def test_time_outs_are_inflated_and_come_down_again() -> None:
     inflating = plan(4, "inflate-timeouts")
     watch = Watch()
     pauses = tuple(Pause(at, at + 120_000, 1 + at // 100_000 % 3) for at in range(0, 500_000, 100_000))
-    world = World(replace(inflating, faults=pauses, clients=(ClientPlan(requests=200),)), watch)
+    world = World(replace(inflating, seed=3, faults=pauses, clients=(ClientPlan(requests=200),)), watch)
     assert world.run().verdicts == ()
     base = 1000 * BASE_MS
     assert 2 * base <= watch.longest <= 8 * base

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from random import Random
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -26,6 +27,7 @@ class Scripted:
 
     def __init__(self, *effects: Effect) -> None:
         self.effects = list(effects)
+        self.core = SimpleNamespace(accomplices=())
         self.received = 0
         self.error: Exception | None = None
 
