@@ -1,7 +1,9 @@
 """`quorate history` shows file operations by their paths."""
 
 import os
+import re
 from contextlib import closing
+from functools import reduce
 from random import Random
 
 import pytest
@@ -11,7 +13,7 @@ from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Call, Caller, encode_call, is_refusal
 from quorate.files.protocol.operations import FOUND, ROOT
 from support.core.history import Shop
-from support.files.machine import Machine
+from support.files.machine import SECOND, Machine
 
 PHOTOS, ANN, DIARY = 2, 3, 4
 
@@ -36,21 +38,102 @@ def lines(shop, *options):
 
 def test_the_removal_of_a_tree_names_its_beginning_among_commits(shop):
     def commit():
-        shop.send(call(op.Create(PHOTOS, b"journal")))
-        shop.send(call(op.Unlink(PHOTOS, b"journal")))
+        shop.send(call(op.Create(PHOTOS, b"db-journal")))
+        shop.send(call(op.Lookup(PHOTOS, b"db"), op.Write(FOUND, 0, b"a")))
+        shop.send(call(op.Unlink(PHOTOS, b"db-journal")))
 
+    shop.send(call(op.Create(PHOTOS, b"db"), op.Create(ROOT, b"photos0")))
     commit()
-    commit()
-    shop.send(call(op.Create(ROOT, b"photos0"), op.Create(ANN, b"own")))
-    shop.send(call(op.Unlink(ROOT, b"photos0")), call(op.Unlink(ANN, b"own"), uid=5))
+    shop.send(call(op.Unlink(ROOT, b"photos0")))
     first = shop.send(call(op.Unlink(ANN, b"diary")))
-    commit()
     shop.send(call(op.RemoveDirectory(PHOTOS, b"ann")))
-    shop.send(call(op.RemoveDirectory(ROOT, b"photos")))
+    commit()
+    second = shop.send(call(op.Unlink(PHOTOS, b"db"), op.RemoveDirectory(ROOT, b"photos")))
     shop.back_up()
-    assert lines(shop, "--grep", "default:/photos (whole") == [
-        (f"uid 0: RemoveDirectory default:/photos (whole before batch {first})", "OK")
-    ]
+    [(line, _)] = lines(shop, "--grep", "default:/photos (whole")
+    assert f"(whole before batch {first} but for 1 later change, or before batch {second} but for 2 names " in line
+
+
+def test_a_long_line_keeps_what_a_tree_lacks(shop):
+    shop.send(call(op.Create(PHOTOS, name := b"x" * 200), op.Create(PHOTOS, b"db")))
+    for steps in ([op.Unlink(ANN, b"diary")], [op.Create(ANN, b"new")], [op.Unlink(ANN, b"new")]):
+        shop.send(call(*steps))
+    shop.send(call(op.Lookup(PHOTOS, b"db"), op.Write(FOUND, 0, b"a")))
+    removals = op.RemoveDirectory(PHOTOS, b"ann"), op.Unlink(PHOTOS, b"db"), op.Unlink(PHOTOS, name)
+    shop.send(call(*removals, op.RemoveDirectory(ROOT, b"photos")))
+    shop.back_up()
+    [(whole, _)] = lines(shop, "--grep", wanted := "default:/photos (whole")
+    assert whole[whole.index(wanted) :] in shop.run("history", "--grep", wanted).stdout
+
+
+def remark_on(script):
+    """Run a script in the directory /top, one batch a second, and return what history says about its removal.
+
+    `+` creates, `~` writes, `-` removes, `a>b` renames, and `&` joins a batch. `A:` names a batch, `@` changes user."""
+    machine, labels, uid = Machine(), {}, 0
+
+    def place(path):
+        *above, name = os.path.normpath(f"top/{path}").encode().split(b"/")
+        return reduce(lambda at, one: machine.run(op.Lookup(at, one)).file.inode, above, ROOT), name
+
+    def step(word):
+        if ">" in word:
+            return op.Rename(*(part for path in word.split(">") for part in place(path)))
+        if word[0] == "~":
+            return op.Write(machine.run(op.Lookup(*place(word[1:]))).file.inode, 0, b"a")
+        kinds = {"+": (op.Create, op.MakeDirectory), "-": (op.Unlink, op.RemoveDirectory)}[word[0]]
+        return kinds[word.endswith("/")](*place(word[1:]), *[0o777] * (word[0] == "+"))
+
+    machine.run(op.SetAttributes(ROOT, 0o777))
+    with closing(PathNarrator(machine.service)) as narrator:
+        for batch, word in enumerate(["+./", *script.split(), "-./"], 1):
+            label, _, word = word.rpartition(":")
+            labels[str(batch)], uid = label or str(batch), uid ^ word.startswith("@")
+            machine.time += SECOND
+            for one in word.lstrip("@").split("&"):
+                context = machine.context()._replace(sequence_number=batch)
+                assert not is_refusal(narrator.execute(machine.service, call(step(one), uid=uid), context))
+                [text] = narrator.end_batch().values()
+    return re.sub(r"batch (\d+)", lambda match: labels[match[1]], text.partition(" (whole before ")[2][:-1])
+
+
+COMMIT = "+db-journal ~db-journal ~db -db-journal"
+EARLIER = "but for {} removed until {} s earlier".format
+
+
+@pytest.mark.parametrize(
+    ("script", "remark"),
+    [
+        (f"+db {COMMIT} +a {COMMIT} A:-db -a", "A"),
+        (f"+db -db +db +a {COMMIT} A:-db -a", f"A {EARLIER('1 name', 7)}"),
+        ("+a +d/ +d/b A:@-a @-d/b -d/", "A"),
+        ("+t ~t +o -t +HEAD.lock +m.lock ~m.lock m.lock>m -HEAD.lock A:-m -o", f"A {EARLIER('1 name', 6)}"),
+        ("+t -t +a ~a +t -t +b ~b A:-b -a", f"A {EARLIER('2 names', 3)}"),
+        ("+i.lock +t +o -t ~i.lock i.lock>i A:-i -o", f"A {EARLIER('1 name', 3)}"),
+        ("+Cargo.lock ~Cargo.lock +a A:-Cargo.lock -a", "A"),
+        ("+my-journal +a A:-my-journal -a", "A"),
+        ("+db +db-wal ~db-wal A:-db-wal -db", "A"),
+        ("+db +a A:-a +db-journal -db -db-journal", "A"),
+        ("+d/ +d/a +d/b A:-d/a -d/b -d/", "A"),
+        ("+a +b A:a>../a -b", "A"),
+        ("+../d/ +../d/a +../d/b -../d/a ../d>d A:-d/b -d/", f"A {EARLIER('1 name', 2)}"),
+        ("+d/ +d/a -d/a +e/ e>d A:-d/", f"A {EARLIER('1 name', 3)}"),
+        ("+d/ A:-d/", "A"),
+        ("+a A:~a&-a", "A but for 1 later change"),
+        # a shrink, like that of `git gc`
+        ("+a +b +c B:-a -b -c +pack A:-pack", f"A {EARLIER('3 names', 2)}, or before B but for 1 later change"),
+        # the tree changes during its removal
+        (f"+db +a +b A:-a -b {COMMIT} B:-db", f"A but for 1 later change, or before B {EARLIER('2 names', 5)}"),
+        ("+a +b +c B:-a -b +new A:-c -new", f"A {EARLIER('2 names', 2)}, or before B but for 1 later change"),
+        (
+            "+db +old +a +b A:-old ~db ~db C:-a -b ~db B:-db",
+            f"B {EARLIER('3 names', 2)}, or before A but for 3 later changes, "
+            f"or before C {EARLIER('1 name', 3)} and 1 later change",
+        ),
+    ],
+)
+def test_a_tree_is_called_whole_only_with_all_that_it_lacks(script, remark):
+    assert remark_on(script) == remark
 
 
 def test_each_operation_has_the_path_of_its_moment(shop):

@@ -140,7 +140,11 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.mount_points": {"errors"},
     "files.fuse": {"client", "errors", "files.calling", "files.client", "files.mount_points", "files.protocol"},
     "files.nfs": {"errors", "files.client", "files.mount_points", "files.protocol", "gateways"},
-    "files.paths": {"client", "errors", "files.calling", "files.client", "files.protocol", "services", "store"},
+    "files.journals": set(),
+    "files.paths": {
+        *("client", "errors", "files.calling", "files.client", "files.journals", "files.protocol", "services"),
+        "store",
+    },
     "files.fsspec": {
         *("client", "errors", "files.client", "files.fsspec_files", "files.fsspec_mapper", "files.paths"),
         "files.fsspec_names",
@@ -150,7 +154,8 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.fsspec_names": set(),
     "files.fsspec_files": {"files.client", "files.paths"},
     "files.text": {"errors", "files.protocol"},
-    "files.history": {"core", "files.engine", "files.protocol", "store", "wording"},
+    "files.history": {"core", "files.engine", "files.journals", "files.protocol", "files.timeline", "store", "wording"},
+    "files.timeline": {"core", "wording"},
     "files.tools": {"files.protocol"},
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
     "backup": {

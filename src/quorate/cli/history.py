@@ -263,4 +263,6 @@ def _excerpt(text: str, wanted: re.Pattern[str]) -> str:
     """Shorten a text to the part around *wanted*. A gateway joins many commands into one operation."""
     found = wanted.search(text) if len(text) > _TEXT_MAX else None
     start = max(0, found.start() - _TEXT_MAX // 2) if found else 0
+    if found and len(text) - found.start() <= _TEXT_MAX:  # the end may qualify what was found
+        start = len(text) - _TEXT_MAX
     return "..." * (start > 0) + text[start : start + _TEXT_MAX] + "..." * (start + _TEXT_MAX < len(text))

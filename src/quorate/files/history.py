@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterator, Sequence
-from functools import cache
-from stat import S_IFDIR
+from functools import cache, partial
+from stat import S_IFDIR, S_ISDIR
 from typing import Final, NamedTuple
 
 from msgspec.structs import asdict, fields
@@ -20,12 +20,14 @@ from quorate.files.engine.execution import VOLUME_NAMES
 from quorate.files.engine.inodes import INODES
 from quorate.files.engine.service import FileService
 from quorate.files.engine.transaction import Transaction
+from quorate.files.journals import ROLLBACK_SUFFIX
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import AnyOperation, decode_call, is_refusal
-from quorate.files.protocol.effects import CREATIONS, REMOVALS, changed_names
+from quorate.files.protocol.effects import CREATIONS, changed_names
 from quorate.files.protocol.errors import Errno
 from quorate.files.protocol.limits import DEPTH_MAX
-from quorate.files.protocol.results import Entry, Named, Result
+from quorate.files.protocol.results import Attributes, Change, Entry, Named, Renamed, Result, Written
+from quorate.files.timeline import Event, Timeline
 from quorate.store import Store
 from quorate.wording import printable
 
@@ -38,8 +40,6 @@ _CONTENTS: Final = ("data", "value")
 _UNSHOWN: Final = ("opened", "verifier", "time")
 _FINDING: Final = (op.GetRoot, op.SetVolume, op.Lookup, *CREATIONS)
 """The operations whose last path is what `FOUND` then stands for."""
-_PAUSE_MAX: Final = 10_000_000
-"""Microseconds after which a further removal in a tree is taken for another command."""
 
 
 class _Done(NamedTuple):
@@ -51,14 +51,13 @@ class _Done(NamedTuple):
 
 
 class _Names:
-    """All directory entries, and the last removal of each path, on disk."""
+    """All directory entries, on disk."""
 
     def __init__(self) -> None:
         self.database: Final = sqlite3.connect("")  # a temporary file, which needs no commit
         self.database.executescript(
             "CREATE TABLE names (directory, name, inode, PRIMARY KEY (directory, name)) WITHOUT ROWID;"
-            "CREATE INDEX by_inode ON names (inode);"
-            "CREATE TABLE removals (path PRIMARY KEY, uid, time, batch, is_scratch) WITHOUT ROWID"
+            "CREATE INDEX by_inode ON names (inode)"
         )
 
     def set(self, directory: int, name: bytes, inode: int | None) -> None:
@@ -67,24 +66,14 @@ class _Names:
         else:
             self.database.execute("REPLACE INTO names VALUES (?, ?, ?)", (directory, name, inode))
 
-    def note_removal(self, path: str, uid: int, mtime: int, context: Context) -> None:
-        """A path that is removed again, just after it was written, is scratch, like the journal of a database."""
-        query = "REPLACE INTO removals VALUES (?1, ?2, ?3, ?4, ?5 AND ?1 IN (SELECT path FROM removals))"
-        is_fresh = context.time - mtime // 1000 < _PAUSE_MAX
-        self.database.execute(query, (path, uid, context.time, context.sequence_number, is_fresh))
+    def has(self, directory: int, name: bytes) -> bool:
+        query = "SELECT 1 FROM names WHERE directory = ? AND name = ?"
+        return self.database.execute(query, (directory, name)).fetchone() is not None
 
-    def emptied_since(self, path: str, uid: int, context: Context) -> int:
-        """Return the batch in which the user began to remove this tree: going back from now, up to a pause."""
-        query = (
-            "SELECT time, batch FROM removals WHERE path > ?1 || '/' AND path < ?1 || '0' AND uid = ?2 "
-            "AND NOT is_scratch ORDER BY batch DESC"
-        )
-        time, batch = context.time, context.sequence_number
-        for earlier in self.database.execute(query, (path, uid)):
-            if time - earlier[0] > _PAUSE_MAX:
-                break
-            time, batch = earlier
-        return batch
+    def directories_of(self, inode: int) -> list[tuple[int, bytes]]:
+        """One name of an inode for each directory that has any."""
+        query = "SELECT directory, min(name) FROM names WHERE inode = ? GROUP BY directory"
+        return self.database.execute(query, (inode,)).fetchall()
 
     def paths_of(self, inode: int) -> str:
         """The path of an inode, or those of its hard links. One without a name is shown by its number."""
@@ -108,6 +97,7 @@ class PathNarrator:
 
     def __init__(self, service: FileService) -> None:
         self._names = _Names()
+        self._timeline = Timeline(self._names.database)
         for entry in _all_names(service.store):
             self._names.set(*entry)
         self._executed: list[tuple[bytes, list[_Done]]] = []
@@ -134,7 +124,7 @@ class PathNarrator:
         for step in (*call.after, call.operation):
             paths, details = self._arguments(step, found)
             if (done := next(outcomes_left, None)) is not None:
-                details += self._follow(step, done, paths, call.caller.uid)
+                details += self._follow(step, done)
             texts.append(" ".join([type(step).__name__, *paths, *details]))
             found = paths[-1] if isinstance(step, _FINDING) else found
         return f"uid {call.caller.uid}: {'; '.join(texts)}"
@@ -147,18 +137,45 @@ class PathNarrator:
         """Remove the temporary database."""
         self._names.database.close()
 
-    def _follow(self, step: AnyOperation, done: _Done, paths: list[str], uid: int) -> list[str]:
+    def _follow(self, step: AnyOperation, done: _Done) -> list[str]:
         """Apply a successful step to the index, and return what there is to remark on it."""
         if isinstance(step, op.SetVolume):
             self._names.set(_VOLUMES, step.volume, done.found)
         for change in changed_names(step, done.result):
             self._names.set(*change)
-        if isinstance(step, REMOVALS) and isinstance(done.result, Named):
-            mtime = 0 if isinstance(step, op.RemoveDirectory) else done.result.file.mtime  # emptying it has set that
-            self._names.note_removal(paths[0], uid, mtime, done.context)
-        if isinstance(step, op.RemoveDirectory):
-            return [f"(whole before batch {self._names.emptied_since(paths[0], uid, done.context)})"]
+        match step, done.result:
+            case op.RemoveDirectory(), Named(file, directory):
+                remark = self._timeline.describe(file.inode, done.context.sequence_number)
+                self._timeline.hand_up(file.inode, directory.after.inode)
+                self._note(step, done)
+                return [f"({remark})"]
+            case op.Unlink(name=name), Named(file, directory) if self._is_transient(directory.after.inode, name, file):
+                self._timeline.forget(file.inode)
+            case op.Rename(), Renamed(_, target, _, Attributes(inode=replaced, links=0)):
+                self._timeline.hand_up(replaced, target.after.inode)
+                self._note(step, done)
+            case _:
+                self._note(step, done)
         return []
+
+    def _is_transient(self, directory: int, name: bytes, file: Attributes) -> bool:
+        """Whether a removal ends a transaction. Just before it, a database would roll back, or git would be locked."""
+        if (database := name.removesuffix(ROLLBACK_SUFFIX)) != name:
+            return self._names.has(directory, database) or self._timeline.has_seen(directory, database)
+        return name.endswith(b".lock") and not file.size
+
+    def _note(self, step: AnyOperation, done: _Done) -> None:
+        note = partial(self._timeline.note, context=done.context)
+        match done.result:
+            case Change(before, file) | Written(Change(before, file)) if before != file:
+                places = [(file.inode, b".")] if S_ISDIR(file.mode) else self._names.directories_of(file.inode)
+                for place in places:
+                    note(*place, file.inode, Event.CHANGED)
+            case Renamed(source, target, file) if isinstance(step, op.Rename) and source.after == target.after:
+                note(target.after.inode, step.new_name, file.inode, Event.ADDED)
+            case Named(file, change) | Renamed(file=file, target=change) if change.before != change.after:
+                for directory, name, inode in changed_names(step, done.result):
+                    note(directory, name, inode or file.inode, Event.ADDED if inode else Event.REMOVED)
 
     def _arguments(self, step: AnyOperation, found: str) -> tuple[list[str], list[str]]:
         """Return the paths that a step names, and its other arguments that differ from their defaults."""

@@ -1,0 +1,14 @@
+"""The files that SQLite keeps beside a database. They are valid only with one version of it, and corrupt any other."""
+
+from __future__ import annotations
+
+from typing import Final
+
+ROLLBACK_SUFFIX: Final = b"-journal"
+"""Marks the journal that exists during a transaction. Its removal is the commit."""
+SUFFIXES: Final = (ROLLBACK_SUFFIX, b"-wal", b"-shm")
+
+
+def database_of(name: bytes) -> bytes | None:
+    """Return the name or path of the database whose journal would have this one, if any."""
+    return name.rpartition(b"-")[0] or None if name.endswith(SUFFIXES) else None
