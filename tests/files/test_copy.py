@@ -6,8 +6,8 @@ import signal
 import stat
 import subprocess
 import sys
-from contextlib import closing
-from itertools import count
+from contextlib import closing, suppress
+from itertools import chain, count
 from random import Random
 
 import pytest
@@ -43,6 +43,16 @@ class Volume:
 
     def write(self, name, data, **attributes):
         self.run(op.Create(self.root, name), op.Write(FOUND, 0, data), op.SetAttributes(FOUND, **attributes))
+
+    def make(self, *paths):
+        """Make files that contain their paths, with the directories above them."""
+        for path in paths:
+            directory, (*above, name) = self.root, path.split(b"/")
+            for one in above:
+                with suppress(FileExistsError):
+                    self.run(op.MakeDirectory(directory, one))
+                directory = self.run(op.Lookup(directory, one)).file.inode
+            self.run(op.Create(directory, name), op.Write(FOUND, 0, path))
 
     def described(self, directory=None, path=b"", first=None):
         """By path: all but inode numbers and ctimes, and of a file's contents the first 3 MiB and the end."""
@@ -178,6 +188,60 @@ def test_an_old_journal_is_not_put_beside_a_newer_database(source, target, words
     assert target.described().keys() == {b"index.db", b"a.jpg"}
 
 
+@pytest.mark.parametrize("suffix", [b"-journal", b"-wal"])
+def test_a_journal_that_the_target_has_finished_does_not_come_back(source, target, words, suffix):
+    source.make(b"j/i.db", b"j/i.db" + suffix)
+    run(*words, "/j/i.db")
+    assert target.described().keys() == source.described().keys()
+    target.run(op.Unlink(target.find(b"j").inode, b"i.db" + suffix))
+    for path in ("/", "/j/i.db"):
+        assert "/j/i.db: The target has a newer version" in run(*words, path, code=1).stderr
+    run(*words, f"/j/i.db{suffix.decode()}", code=2)
+    run(*words, "/", "--exclude", "/j/i.db", "--overwrite")
+    assert target.described().keys() == {b"j", b"j/i.db"}
+    source.make(b"j/i.db" + suffix)  # written later, so it is no longer the one that was finished
+    run(*words, "/")
+    assert target.described() == source.described()
+
+
+@pytest.mark.parametrize(("ours", "theirs"), [(b"i.db", b"i.db-wal"), (b"i.db-journal", b"i.db")])
+def test_a_database_and_a_journal_from_different_sides_never_meet(source, target, words, ours, theirs):
+    target.make(theirs)
+    source.make(ours, b"other")
+    assert run(*words, "/", "--overwrite", code=1).stderr.startswith(f"/{ours.decode()}: ")
+    run(*words, "/", "--exclude", ours.decode())
+    assert target.described().keys() == {theirs, b"other"}
+
+
+TREE = {b".git/HEAD", b"sub/.git", b"data/i.db", b"data/deep/i.db", b"a[1].txt", b"a1.txt"}
+
+
+@pytest.mark.parametrize(
+    ("patterns", "left_out"),
+    [
+        (".git", b".git/HEAD sub/.git"),
+        (".git/ /p/.git/ ./.git p/.git .git/* /.git /p//.git .git/***", b".git/HEAD"),
+        ("data/i.db* /p/*/i.db", b"data/i.db"),
+        ("*.db /p/**.db data/ **/data/**/i.d?", b"data/i.db data/deep/i.db"),
+        (r"/p/a[1].txt a[1].* a\[1].txt", b"a[1].txt"),
+        ("a[0-9].txt a[!2].txt", b"a1.txt"),
+    ],
+)
+def test_exclusions_are_spelled_as_for_rsync_or_literally(source, files, words, patterns, left_out):
+    source.make(*(b"p/" + path for path in TREE))
+    for pattern in patterns.split():
+        target = Volume(files)
+        run(*words, "/p", "--to-volume", target.name, "--exclude", pattern)
+        assert {path[2:] for path in target.described()} & TREE == TREE - set(left_out.split()), pattern
+
+
+@pytest.mark.parametrize("pattern", ["missing", "file/", "/q", "ile", "[", "[z-a]", "/", "p", "/p/"])
+def test_an_exclusion_of_nothing_or_of_all_is_refused(source, target, words, pattern):
+    source.make(b"p/file", b"p/other", b"q")
+    assert repr(pattern) in run(*words, "/p", "--exclude", "other", "--exclude", pattern, code=2).stderr
+    assert not target.described()
+
+
 def test_the_root_of_an_empty_volume_is_not_newer(source, files, words):
     source.run(op.SetAttributes(source.root, 0o750, uid=7))
     new = Volume(files)
@@ -234,6 +298,42 @@ def test_hard_links_that_only_the_target_has_are_separated(source, target, words
     target.run(op.Create(target.root, b"a"), op.Link(FOUND, target.root, b"b"))
     source.write(b"a", b"1")
     source.write(b"b", b"2")
+    run(*words, "/")
+    assert target.described() == source.described()
+
+
+def test_many_names_that_have_become_separate_files_are_replaced(source, target, words):
+    names = [[b"%d.%d" % (file, link) for link in range(7)] for file in range(4)]
+    for first, *others in names:
+        source.run(op.Create(source.root, first), *(op.Link(FOUND, source.root, name) for name in others))
+    run(*words, "/")
+    for name in chain(*names):
+        source.run(op.Unlink(source.root, name), op.Create(source.root, name), op.Write(FOUND, 0, name))
+    run(*words, "/")
+    assert target.described() == source.described()
+
+
+def test_a_file_with_names_in_two_paths_stays_one_file(source, target, words):
+    source.make(b"x/a", b"x/kept/other", b"y/other")
+    inode = source.find(b"x/a").inode
+    source.run(*(op.Link(inode, source.find(b"y").inode, b"%d" % number) for number in range(10)))
+    for data in (b"1", b"2"):
+        source.run(op.Write(inode, 0, data))
+        run(*words, "/x")
+        run(*words, "/y")
+        assert target.described() == source.described()
+    source.run(op.Link(inode, source.find(b"x/kept").inode, b"a"))
+    run(*words, "/x")
+    source.run(op.Write(inode, 0, b"3"))
+    run(*words, "/x", "--exclude", "kept")
+    assert [target.run(op.Read(target.find(path).inode, 0, 1)).data for path in (b"y/9", b"x/kept/a")] == [b"3", b"2"]
+
+
+def test_equal_files_that_only_the_target_has_joined_are_separated(source, target, words):
+    for name in (b"a", b"b"):
+        source.write(name, b"1", atime=1, mtime=1)
+    run(*words, "/")
+    target.run(op.Unlink(target.root, b"b"), op.Link(target.find(b"a").inode, target.root, b"b"))
     run(*words, "/")
     assert target.described() == source.described()
 

@@ -216,11 +216,11 @@ def copy_exactly(source: Path, target: Path, path: bytes, volume: str, to_volume
 
     FROM and TO are the folders of clusters or clients. The copy acts as root in both volumes, and keeps owners, modes,
     times, links, extended attributes and holes. It removes nothing, and skips what is already right, so run it again
-    after an interruption. If TO has a newer version of a file, nothing is copied. Exclude a database together with its
-    journal, which would corrupt a newer version.
+    after an interruption. If TO has a newer version of a file, nothing is copied. A SQLite database is copied or
+    excluded together with its journal. Patterns are spelled as for rsync, and each must match something.
 
     \b
-    Example:  quorate files copy past shop /photos --exclude 'index.db*'
+    Example:  quorate files copy past shop /photos --exclude index.db --exclude .git/
               quorate files copy shop shop / --to-volume archive
 
     Exit codes: 0 all is there; 1 something is not, or TO has a newer version; 2 an option, a folder or PATH is wrong.
@@ -228,7 +228,7 @@ def copy_exactly(source: Path, target: Path, path: bytes, volume: str, to_volume
     opened = partial(_opened, patience=options["patience"], timeout=options["timeout"], caller=Caller(uid=0))
     with opened(source, volume) as original, opened(target, to_volume or volume) as destination:
         copy = ExactCopy(original, destination, path, overwrites=options["overwrites"], excluded=options["exclude"])
-        _copy(copy, [copy.task], options["as_json"])
+        _copy(copy, copy.tasks, options["as_json"])
 
 
 @files.command(cls=ClusterCommand)

@@ -12,17 +12,18 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from fnmatch import fnmatchcase
 from functools import partial
 from itertools import zip_longest
-from stat import S_IFMT, S_IMODE, S_ISREG
+from stat import S_IFMT, S_IMODE, S_ISDIR, S_ISREG
 from typing import Final
 
+from quorate.files import journals
 from quorate.files.calling import Steps
 from quorate.files.client import refusal
 from quorate.files.paths import streams
 from quorate.files.paths.connection import about
 from quorate.files.paths.copying import SMALL_BYTES, Copy, Leaf, Task
+from quorate.files.paths.exclusions import Exclusions
 from quorate.files.paths.packing import bytes_written, packed
 from quorate.files.paths.places import Visit
 from quorate.files.paths.remote import Remote, Volume
@@ -32,8 +33,11 @@ from quorate.files.protocol.limits import STEPS_MAX
 from quorate.files.protocol.operations import FOUND
 from quorate.files.protocol.results import Named
 
-_NEWER: Final = "The target has a newer version; --overwrite it, or --exclude it along with any journal or lock file"
-_NAMES_A_CALL: Final = (STEPS_MAX - 1) // 2
+_NEWER: Final = "The target has a newer version; --overwrite it, or --exclude it along with any lock file"
+_FOREIGN_JOURNAL: Final = "The target has a {} file that would corrupt this version; remove that, or --exclude this"
+_FOREIGN_DATABASE: Final = "This journal would corrupt the target's database, which the source lacks; --exclude it"
+_NAMES_A_CALL: Final = (STEPS_MAX - 3) // 2
+"""The twins that fit into the call that replaces a file."""
 
 
 class ExactCopy(Copy[Remote]):
@@ -44,32 +48,40 @@ class ExactCopy(Copy[Remote]):
         self, source: Volume, target: Volume, path: bytes, *, overwrites: bool, excluded: Sequence[bytes] = ()
     ) -> None:
         super().__init__()
-        self._source, self._target, self._overwrites, self._excluded = source, target, overwrites, excluded
-        self._only_child: dict[int, Remote] = {}
-        """For each directory above *path*, the entry that leads there."""
+        self._source, self._target, self._overwrites = source, target, overwrites
+        self._only_children: dict[int, list[Remote]] = {}
+        """For each directory above *path*, the entry that leads there. A database has its journals with it."""
         self._paths: dict[int, list[bytes]] | None = None
         """The paths of each of the source's inodes that has several, once one is met."""
         self._links: dict[int, int] = {}
-        """The target's inode for each of those."""
+        """The target's inode for each of the source's that has several names on either side."""
         self._taken: set[int] = set()
         """The values of `_links`."""
-        self._twins: dict[tuple[int, int], list[Remote]] = defaultdict(list)
-        """The target's names that are one file on both sides, by the two inodes."""
-        self._replaced: set[int] = set()
-        """The target's inodes with several names that have lost one here, which does not make the others newer."""
-        place = source.locate(b"/")
-        self.task = Task(place, target.locate(b"/"), is_merged=False)
-        """Begins at *path*, or at the first directory above it that the target lacks."""
+        self._shared: set[bytes] = set()
+        """The paths at which the survey has found a file with several names in the target."""
+        self._twins: dict[tuple[int, int], dict[tuple[int, bytes], Remote]] = defaultdict(dict)
+        """The target's entries that are one file on both sides, by the two inodes."""
+        self._relinked: set[int] = set()
+        """The target's inodes that have gained or lost a name here, which does not make their others newer."""
+        places = [source.locate(b"/")]
+        self._parents = places[0], target.locate(b"/")
+        """The directories in which `tasks` begin."""
+        self.tasks = [Task(*self._parents, is_merged=False)]
+        """They begin at *path*, or at the first directory above it that the target lacks."""
         for name in filter(None, posixpath.normpath(b"/" + path).split(b"/")):
-            self._only_child[place.existing.inode] = place.child(name)
-            place = self._only_child[place.existing.inode]
-            if self.task.target.file is not None:
-                self.task = Task(place, self.task.target.child(name), is_merged=False)
-        if place.file is None:
-            raise place.error(errno.ENOENT)
+            above, places = places[0], _with_journals(places[0], name)
+            self._only_children[above.existing.inode] = places
+            if (present := self.tasks[0].target).file is not None:
+                self._parents = above, present
+                self.tasks = [Task(one, present.child(one.name), is_merged=False) for one in places]
+        self._exclusions = Exclusions(excluded, places)
+        self.tasks = [task for task in self.tasks if not self._is_excluded(task.source)]
 
     def _all(self, tasks: list[Task[Remote]]) -> Visit:
-        yield self._survey(self.task.source, self.task.target.found_again)
+        for source, target, _ in tasks:
+            yield self._survey(source, target.found_again)
+        if not tasks[0].source.is_directory:
+            self._or_report()(self._need_matching_journals)(*self._parents, tasks[0].source.name)
         self._wait(until=0)
         if not self.tally.failures:
             yield super()._all(tasks)
@@ -82,16 +94,50 @@ class ExactCopy(Copy[Remote]):
             self.surveyed += 1
             self._submit(partial(self._or_report()(self._need_replaceable), source, target))
             if source.is_directory and target.is_directory:
+                databases = {name for child in target.children() if (name := journals.database_of(child.name))}
                 for child in self._children_of(source):
+                    databases.update(filter(None, [journals.database_of(child.name)]))
                     yield self._survey(child, partial(target.child, child.name))
-            elif source.existing.links > 1 and target.file.links > 1:
-                self._twins[source.existing.inode, target.file.inode].append(target)
+                for name in databases:
+                    self._submit(partial(self._or_report()(self._need_matching_journals), source, target, name))
+            elif target.file.links > 1:
+                self._shared.add(target.path)
+
+    def _need_matching_journals(self, source_parent: Remote, target_parent: Remote, name: bytes) -> None:
+        """Raise OSError if the copy would leave the file *name* beside a journal of another version."""
+        source, target = source_parent.child(name), target_parent.child(name)
+        if source.is_directory or target.is_directory:
+            return
+        pairs = {suffix: (source.suffixed(suffix), target.suffixed(suffix)) for suffix in journals.SUFFIXES}
+        due = [pair for pair in [(source, target), *pairs.values()] if self._differs(*pair)]
+        if due and source.file is None and target.file is not None:
+            raise refusal(errno.EEXIST, due[0][1].path, _FOREIGN_DATABASE)
+        if not due or source.file is None:
+            return
+        for suffix, (ours, theirs) in pairs.items():
+            if theirs.file is not None and not self._is_wanted(ours):
+                raise refusal(errno.EEXIST, target.path, _FOREIGN_JOURNAL.format(suffix.decode()))
+        # The removal of a journal commits, and changes only the directory.
+        is_committed = any(
+            not theirs.file and target_parent.existing.ctime > ours.existing.mtime for ours, theirs in due
+        )
+        if is_committed and due[0][0] is not source and not self._overwrites:
+            raise refusal(errno.EEXIST, target.path, _NEWER)
+
+    def _differs(self, source: Remote, target: Remote) -> bool:
+        return self._is_wanted(source) and (target.file is None or not _are_equal(source, target))
+
+    def _is_wanted(self, source: Remote) -> bool:
+        return source.file is not None and not self._is_excluded(source)
+
+    def _is_excluded(self, source: Remote) -> bool:
+        if self._exclusions.covers(source.path, is_directory=source.is_directory):
+            return True
+        database = journals.database_of(source.path)
+        return database is not None and not source.is_directory and self._exclusions.covers(database)
 
     def _children_of(self, source: Remote) -> Iterable[Remote]:
-        only = self._only_child.get(source.existing.inode)
-        for child in source.children() if only is None else [only]:
-            if not any(fnmatchcase(child.path if b"/" in one else child.name, one) for one in self._excluded):
-                yield child
+        return filter(self._is_wanted, self._only_children.get(source.existing.inode) or source.children())
 
     def _open_directory(self, source: Remote, target: Remote) -> Remote:
         if target.file is None:
@@ -114,9 +160,9 @@ class ExactCopy(Copy[Remote]):
             target.change(op.SetAttributes(FOUND, atime=like.atime, mtime=like.mtime))
 
     def _add_leaf(self, leaf: Leaf[Remote]) -> None:
-        """Copy a file with several names at once, since the next name needs its inode."""
+        """Copy a file at once if it has several names on either side. The next name needs its inode, or its ctime."""
         source = leaf.source
-        if source.existing.links == 1:
+        if source.existing.links == 1 and source.path not in self._shared:
             super()._add_leaf(leaf)
             return
         target = leaf.find_target()
@@ -129,36 +175,49 @@ class ExactCopy(Copy[Remote]):
                 self._count(source, self._copy_now(source, target))
                 inode = target.found_again().existing.inode
             else:
-                link = op.Link(inode, target.directory, target.name)
-                with about(target.path):
-                    target.connection.run(link, self._vacating(source, target, inode))
+                self._link(source, target, inode)
                 self._count(source, 0)
+            while twins := self._twins_of(source, target):  # more than one call takes
+                if (twin := twins.popitem()[1].found_again()).existing.inode == target.existing.inode:
+                    self._link(source, twin, inode)
         self._links[source.existing.inode] = inode
         self._taken.add(inode)
 
+    def _link(self, source: Remote, target: Remote, inode: int) -> None:
+        self._relinked.add(inode)
+        with about(target.path):
+            target.connection.run(op.Link(inode, target.directory, target.name), self._vacating(source, target, inode))
+
     def _survivor(self, source: Remote) -> int | None:
         """Return the inode of an equal file that the target has under one of the paths of *source*, even outside the
-        copied tree. Inode numbers say nothing about identity in another cluster."""
-        if self._paths is None:
-            self._paths, is_complete = _hard_links(self.task.source)
+        copied tree, and note the twins. Inode numbers say nothing about identity in another cluster."""
+        found: dict[int, Remote] = {}
+        for path in self._paths_of(source):
+            with suppress(OSError):
+                place = self._target.locate(path, follow=False)
+                found[place.existing.inode] = place
+                if not self._is_excluded(place):
+                    self._twins[source.existing.inode, place.existing.inode][place.directory, place.name] = place
+        return next((key for key, one in found.items() if key not in self._taken and _are_equal(source, one)), None)
+
+    def _paths_of(self, source: Remote) -> list[bytes]:
+        if source.existing.links > 1 and self._paths is None:
+            self._paths, is_complete = _hard_links(self.tasks[0].source)
             if not is_complete:
                 self._paths, _ = _hard_links(self._source.locate(b"/"))
-        for path in self._paths.pop(source.existing.inode, ()):
-            with suppress(OSError):
-                found = self._target.locate(path, follow=False)
-                if found.existing.inode not in self._taken and _are_equal(source, found):
-                    return found.existing.inode
-        return None
+        return (self._paths or {}).pop(source.existing.inode, [source.path])
+
+    def _twins_of(self, source: Remote, target: Remote) -> dict[tuple[int, bytes], Remote]:
+        return self._twins.get((source.existing.inode, target.file.inode), {}) if target.file else {}
 
     def _vacating(self, source: Remote, target: Remote, inode: int) -> Steps:
-        """Return the steps that free the name *target*, and give its twins to *inode*. The removal raises their ctime,
-        so after an interruption they would pass for newer."""
-        steps = list(_removal(target))
-        twins = self._twins.get((source.existing.inode, target.file.inode), []) if target.file else []
-        for twin in twins[:_NAMES_A_CALL]:
-            if twin.path != target.path:
-                steps += twin.removal, op.Link(inode, twin.directory, twin.name)
-        del twins[:_NAMES_A_CALL]
+        """Return the steps that free the name *target*, and give its twins to *inode*, even outside the copied tree.
+        The removal raises their ctime, so to a later copy they would pass for newer."""
+        steps, twins = list(_removal(target)), self._twins_of(source, target)
+        twins.pop((target.directory, target.name), None)
+        for _ in range(min(len(twins), _NAMES_A_CALL)):
+            _, twin = twins.popitem()
+            steps += twin.removal, op.Link(inode, twin.directory, twin.name)
         return steps
 
     def _is_due(self, source: Remote, target: Remote) -> bool:
@@ -176,7 +235,7 @@ class ExactCopy(Copy[Remote]):
         if target.file is not None:
             self._need_replaceable(source, target)  # it may have changed since the survey
             if target.file.links > 1:
-                self._replaced.add(target.file.inode)
+                self._relinked.add(target.file.inode)
 
     def _need_replaceable(self, source: Remote, target: Remote) -> None:
         present = target.existing
@@ -185,7 +244,7 @@ class ExactCopy(Copy[Remote]):
         if self._overwrites or (present.inode == self._target.root and not present.size):  # a new volume
             return
         # The ctime also shows `chmod`, and a replacement by a file with an old mtime.
-        is_changed = present.ctime > source.existing.ctime and present.inode not in self._replaced
+        is_changed = present.ctime > source.existing.ctime and present.inode not in self._relinked
         if (is_changed or present.mtime > source.existing.mtime) and not _are_equal(source, target):
             raise refusal(errno.EEXIST, target.path, _NEWER)
 
@@ -229,6 +288,20 @@ class ExactCopy(Copy[Remote]):
 
     def _losses(self, source: Remote) -> list[str]:
         return []
+
+
+def _with_journals(directory: Remote, name: bytes) -> list[Remote]:
+    """Return an entry that a path names, and any journals of it. Raises OSError if it is missing, or is a journal."""
+    place = directory.child(name)
+    if S_ISDIR(place.existing.mode):
+        return [place]
+    if (
+        (database := journals.database_of(name))
+        and (found := directory.child(database)).file
+        and not found.is_directory
+    ):
+        raise refusal(errno.EINVAL, place.path, "A journal is copied only with its database, so name that")
+    return [place, *(one for one in map(place.suffixed, journals.SUFFIXES) if one.file and not one.is_directory)]
 
 
 def _hard_links(top: Remote) -> tuple[dict[int, list[bytes]], bool]:

@@ -19,7 +19,7 @@ from quorate.files.paths.connection import Connection, about
 from quorate.files.paths.places import Status, Visit, copied_mode, descend
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import AnyOperation
-from quorate.files.protocol.limits import STEPS_MAX, UNIT_BYTES
+from quorate.files.protocol.limits import NAME_BYTES_MAX, STEPS_MAX, UNIT_BYTES
 from quorate.files.protocol.operations import FOUND
 from quorate.files.protocol.results import Attributes, Space
 from quorate.host import system
@@ -183,6 +183,11 @@ class Remote:
             return self._child(name, None)
         with about(posixpath.join(self.path, name)):
             return self._child(name, _find(self.connection, self.existing.inode, name))
+
+    def suffixed(self, suffix: bytes) -> Self:
+        """Look up the entry beside this one whose name has *suffix* added."""
+        place = replace(self, path=self.path + suffix, name=self.name + suffix, file=None)
+        return place if len(place.name) > NAME_BYTES_MAX else place.found_again()
 
     def children(self) -> Iterator[Self]:
         """Yield the directory's entries in creation order, each once. Entries added during the listing are omitted."""
