@@ -17,9 +17,9 @@ from itertools import zip_longest
 from stat import S_IFMT, S_IMODE, S_ISDIR, S_ISREG
 from typing import Final
 
-from quorate.files import journals
 from quorate.files.calling import Steps
 from quorate.files.client import refusal
+from quorate.files.journals import SUFFIXES, database_of
 from quorate.files.paths import streams
 from quorate.files.paths.connection import about
 from quorate.files.paths.copying import SMALL_BYTES, Copy, Leaf, Task
@@ -94,9 +94,9 @@ class ExactCopy(Copy[Remote]):
             self.surveyed += 1
             self._submit(partial(self._or_report()(self._need_replaceable), source, target))
             if source.is_directory and target.is_directory:
-                databases = {name for child in target.children() if (name := journals.database_of(child.name))}
+                databases = {name for child in target.children() if (name := database_of(child.name))}
                 for child in self._children_of(source):
-                    databases.update(filter(None, [journals.database_of(child.name)]))
+                    databases.update(filter(None, [database_of(child.name)]))
                     yield self._survey(child, partial(target.child, child.name))
                 for name in databases:
                     self._submit(partial(self._or_report()(self._need_matching_journals), source, target, name))
@@ -108,7 +108,7 @@ class ExactCopy(Copy[Remote]):
         source, target = source_parent.child(name), target_parent.child(name)
         if source.is_directory or target.is_directory:
             return
-        pairs = {suffix: (source.suffixed(suffix), target.suffixed(suffix)) for suffix in journals.SUFFIXES}
+        pairs = {suffix: (source.suffixed(suffix), target.suffixed(suffix)) for suffix in SUFFIXES}
         due = [pair for pair in [(source, target), *pairs.values()] if self._differs(*pair)]
         if due and source.file is None and target.file is not None:
             raise refusal(errno.EEXIST, due[0][1].path, _FOREIGN_DATABASE)
@@ -133,7 +133,7 @@ class ExactCopy(Copy[Remote]):
     def _is_excluded(self, source: Remote) -> bool:
         if self._exclusions.covers(source.path, is_directory=source.is_directory):
             return True
-        database = journals.database_of(source.path)
+        database = database_of(source.path)
         return database is not None and not source.is_directory and self._exclusions.covers(database)
 
     def _children_of(self, source: Remote) -> Iterable[Remote]:
@@ -295,13 +295,9 @@ def _with_journals(directory: Remote, name: bytes) -> list[Remote]:
     place = directory.child(name)
     if S_ISDIR(place.existing.mode):
         return [place]
-    if (
-        (database := journals.database_of(name))
-        and (found := directory.child(database)).file
-        and not found.is_directory
-    ):
+    if (database := database_of(name)) and (found := directory.child(database)).file and not found.is_directory:
         raise refusal(errno.EINVAL, place.path, "A journal is copied only with its database, so name that")
-    return [place, *(one for one in map(place.suffixed, journals.SUFFIXES) if one.file and not one.is_directory)]
+    return [place, *(one for one in map(place.suffixed, SUFFIXES) if one.file and not one.is_directory)]
 
 
 def _hard_links(top: Remote) -> tuple[dict[int, list[bytes]], bool]:
