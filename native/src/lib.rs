@@ -30,7 +30,7 @@ mod watchdog;
 mod wire;
 
 /// Changes whenever a function or a class of this module changes. `quorate.native.INTERFACE` has to be the same.
-const INTERFACE: u32 = 74;
+const INTERFACE: u32 = 75;
 
 #[pymodule]
 fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
@@ -58,6 +58,7 @@ fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<traffic::PlainTraffic>()?;
     // The state of services, how they are called, and the Redis commands that are used most.
     module.add_class::<state::table::Table>()?;
+    module.add_class::<state::replay::Replay>()?;
     module.add_class::<call_log::CallLog>()?;
     module.add_class::<execution::Execution>()?;
     module.add_class::<objects::DirectCalls>()?;

@@ -120,6 +120,9 @@ class Pair:
         wanted = set(self.random.sample(KEYS, 15))
         self.same(lambda table: (len(table), list(table), table.select(wanted.__contains__)))
         self.same(lambda table: (table.scan(cursor, count), table.sample(place, count)))
+        if isinstance(self.codec, EntryCodec):
+            path = self.shape.path_of(cursor % self.shape.leaves)[:count]
+            self.same(lambda table: (table.keys_to_index(()), table.keys_to_index(path)))
         self.same(lambda table: [(key in table, self.shown(table.get(key))) for key in KEYS[:9]])
 
     def shown(self, value: Any) -> tuple[type, bytes]:

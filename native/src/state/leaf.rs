@@ -166,6 +166,18 @@ impl Leaf {
         Leaf { data: Vec::new(), count: 0, apart: Vec::new() }
     }
 
+    /// A leaf of these items with their marks. Its memory is allocated once.
+    pub fn of(items: &[(u8, NewItem)]) -> Self {
+        let packed = items.iter().map(|(_, item)| item.look().written.len()).filter(|size| *size <= LONGEST_PACKED);
+        let mut leaf = Leaf::new();
+        leaf.data.reserve_exact(Slot::SIZE * items.len() + packed.sum::<usize>());
+        for (mark, item) in items {
+            leaf.put(*mark, item.look(), |_| ());
+        }
+        leaf.data.shrink_to_fit();
+        leaf
+    }
+
     pub fn len(&self) -> usize {
         self.count
     }

@@ -7,6 +7,7 @@ pub mod changes;
 pub mod checkpoints;
 pub mod leaf;
 pub mod msgpack;
+pub mod replay;
 pub mod sha256;
 #[cfg(target_arch = "x86_64")]
 mod sha256_avx2;

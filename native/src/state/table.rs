@@ -208,6 +208,17 @@ impl Table {
         Ok(keys)
     }
 
+    fn keys_to_index<'py>(&self, py: Python<'py>, path: Vec<i64>) -> PyResult<Vec<Bound<'py, PyBytes>>> {
+        let mut keys = Vec::new();
+        let Some(number) = self.shape.number_of(&path) else { return Ok(keys) };
+        for item in self.leaves_below(path.len() as u32, number).flat_map(|(_, leaf)| leaf.iter()) {
+            if self.values.needs_index(py, item)? {
+                keys.push(PyBytes::new(py, item.key()));
+            }
+        }
+        Ok(keys)
+    }
+
     // Checkpoints
 
     fn freeze(&mut self, py: Python<'_>, sequence_number: u64) -> PyResult<()> {
@@ -328,9 +339,11 @@ impl Table {
         for (level, number, _) in &contents {
             self.empty_below(*level, *number);
         }
-        for item in contents.into_iter().flat_map(|(_, _, items)| items) {
-            self.set(&item);
+        for (_, number, leaf) in contents.into_iter().filter(|(_, _, leaf)| !leaf.is_empty()) {
+            self.changed.keep_leaf(number, Leaf::new());
+            *self.leaves.place(number) = Some(leaf);
         }
+        self.tracker.change(EVERYTHING);
         // Counted anew, since a damaged table is repaired so.
         self.keys = self.leaves.from(0).map(|(_, leaf)| leaf.len()).sum();
         self.held.clear();
@@ -588,7 +601,7 @@ impl Table {
     }
 
     /// The level and the number of a node to be installed, and the items that it is to hold.
-    fn read_leaf(&self, path: &Bound<'_, PyTuple>, data: &[u8]) -> PyResult<(u32, u32, Vec<NewItem>)> {
+    fn read_leaf(&self, path: &Bound<'_, PyTuple>, data: &[u8]) -> PyResult<(u32, u32, Leaf)> {
         let py = path.py();
         let refusal = || broken_invariant(py, format!("a table is installed at paths of its tree, not at {path}"));
         let number = self.shape.number_of(&path.extract::<Vec<i64>>()?).ok_or_else(refusal)?;
@@ -602,22 +615,27 @@ impl Table {
             let size = reader.array().filter(|size| size % 2 == 0).ok_or_else(unreadable)?;
             for _ in 0..size / 2 {
                 let (key, value) = reader.bytes().zip(reader.whole()).ok_or_else(unreadable)?;
-                if level != self.shape.levels || self.shape.address_of(key).leaf != number {
+                let address = self.address_of(key);
+                if level != self.shape.levels || address.leaf != number {
                     return Err(foreign());
                 }
-                items.push(self.values.restored(py, key, value, self.interval)?);
+                items.push((address.mark, self.values.restored(py, key, value, self.interval)?));
             }
         }
-        Ok((level, number, items))
+        Ok((level, number, Leaf::of(&items)))
+    }
+
+    /// The leaves at or below a node that have keys, with their numbers.
+    fn leaves_below(&self, level: u32, number: u32) -> impl Iterator<Item = (u32, &Leaf)> {
+        let span = self.shape.bits * (self.shape.levels - level);
+        let first = u64::from(number) << span;
+        self.leaves.from(first as u32).take_while(move |(leaf, _)| u64::from(*leaf) >> span == u64::from(number))
     }
 
     /// Removes all keys below a node. What has a digest without having keys is damaged, and is hashed again too.
     fn empty_below(&mut self, level: u32, number: u32) {
         let mut leaves = self.tree.leaves_below(&self.shape, level, number);
-        let span = self.shape.bits * (self.shape.levels - level);
-        let first = u64::from(number) << span;
-        let held = self.leaves.from(first as u32).map(|(leaf, _)| leaf);
-        leaves.extend(held.take_while(|leaf| u64::from(*leaf) >> span == u64::from(number)));
+        leaves.extend(self.leaves_below(level, number).map(|(leaf, _)| leaf));
         for leaf in leaves {
             let present = self.leaves.take(leaf).unwrap_or_default();
             self.keys -= present.len();

@@ -129,6 +129,14 @@ impl Values {
         plain_in_python(py, value).map(Bound::unbind)
     }
 
+    /// The codec's `needs_index`, without making an object of a Redis string.
+    pub fn needs_index(&self, py: Python<'_>, item: Item<'_>) -> PyResult<bool> {
+        if let (Value::Written(written), Kind::Entries(_)) = (item.value(), &self.kind) {
+            return Ok(StringEntry::read(written).is_none_or(|entry| entry.deadline != 0));
+        }
+        self.codec.call_method1(py, intern!(py, "needs_index"), (self.value(py, item)?,))?.is_truthy(py)
+    }
+
     /// An item like this one whose value may be changed in place. None: it may be already, or never.
     pub fn own(&self, py: Python<'_>, item: Item<'_>, interval: u32) -> PyResult<Option<NewItem>> {
         let value = match item.value() {

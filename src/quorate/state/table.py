@@ -238,6 +238,16 @@ class Table(Generic[Value]):
             keys += self.scan(0, count - len(keys))[1]
         return list(dict.fromkeys(keys))
 
+    def keys_to_index(self, path: Path) -> list[bytes]:
+        """Return the keys at or below *path* for whose values the codec's method `needs_index` is true. With them a
+        service rebuilds its own indexes after `install`."""
+        if not self._values or self._shape.number_of(path) is None:
+            return []
+        self._learn_new_keys()
+        needs_index, values = self._codec.needs_index, self._values  # type: ignore[attr-defined]
+        keys = chain.from_iterable(map(self._index.keys, self._shape.leaves_below(path)))
+        return [key for key in keys if key in values and needs_index(values[key])]
+
     # Checkpoints
 
     def freeze(self, sequence_number: int) -> None:

@@ -10,18 +10,25 @@ thread.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from pathlib import Path as FilePath
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 import msgspec
 
+from quorate import native
 from quorate.messages.rows import Change
 from quorate.messages.tree import Path
 from quorate.storage.log_file import ROOM_BYTES, STATE, LogFile, LogReader, Owner, rename_durably
 from quorate.storage.patrol import Damage, Patrol
 from quorate.storage.sectors import Extent
-from quorate.storage.state_entries import Entry, History, Leaf, Replay, Rewind, Rows, Version, decode_entries
+from quorate.storage.state_entries import Entry, History, Leaf, Rewind, Rows, Version, decode_entries
+
+if TYPE_CHECKING or not native.is_used:
+    from quorate.storage.state_entries import Replay
+else:
+    from quorate_native import Replay
 
 SEGMENT_BYTES: Final = 16 << 20
 """Segment size above which the next checkpoint starts a new segment."""
@@ -47,6 +54,7 @@ _NEW_FILE: Final = "state.new"
 _NAME: Final = re.compile(r"state-([0-9]+)\.log")
 
 Leaves = dict[Path, bytes]
+_Decoded = TypeVar("_Decoded")
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -117,12 +125,13 @@ class StateLog:
         for number, reader in readers.items():
             self._used[number] = reader.path.stat().st_size
             for extent in reader.extents:
-                history.add((number, extent), _entries(reader, extent) if extent.end == extent.start + 1 else [])
+                entries = _read(reader, extent, decode_entries) if extent.end == extent.start + 1 else None
+                history.add((number, extent), entries or [])
         version = history.rewind(sequence_number)
         oldest = 1 if version is None else version.oldest
         for number, extent in history.groups(oldest):
-            replay.apply(number, _entries(readers[number], extent))
-        leaves, homes = replay.finish(), replay.homes
+            _read(readers[number], extent, partial(replay.apply, number))
+        leaves, homes = replay.finish()
         damages = [f"{reader.path}: {reader.damage}" for reader in readers.values() if reader.damage is not None]
         damages += [
             f"{self._path(number)}: is missing" for number in range(oldest, self._newest) if number not in readers
@@ -263,11 +272,11 @@ class StateLog:
         return chosen
 
 
-def _entries(reader: LogReader, extent: Extent) -> list[Entry]:
-    """Read the entries of a group. If that fails, return none and leave the reason in `reader.damage`."""
+def _read(reader: LogReader, extent: Extent, decode: Callable[[bytes], _Decoded]) -> _Decoded | None:
+    """Read and decode a group. If that fails, return None and leave the reason in `reader.damage`."""
     data = reader.read(extent)
     try:
-        return [] if data is None else decode_entries(data)
+        return None if data is None else decode(data)
     except msgspec.DecodeError as error:
         reader.damage = f"holds something else than state: {error}"
-        return []
+        return None

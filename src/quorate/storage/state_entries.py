@@ -6,7 +6,6 @@ and `Replay` applies them in order.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final
 
 import msgspec
@@ -93,18 +92,19 @@ class Replay:
     """Rebuilds the state's leaves by applying log entries in order."""
 
     def __init__(self) -> None:
-        self.homes: dict[Path, int] = {}
+        self._homes: dict[Path, int] = {}
         """The segment in which each leaf was last written whole."""
         self._leaves: dict[Path, bytes] = {}
         self._pending: dict[Path, tuple[list[bytes], int]] = {}
         """For each leaf the rows that are not applied yet, and their total size."""
 
-    def apply(self, segment: int, entries: Iterable[Entry]) -> None:
-        """Apply a group. Rows of a missing leaf are skipped: compaction has written that leaf whole further on."""
+    def apply(self, segment: int, group: bytes) -> None:
+        """Apply an encoded group. Rows of a missing leaf are skipped: compaction has written that leaf whole further
+        on. Raises msgspec.DecodeError."""
         leaves, pending = self._leaves, self._pending
-        for entry in entries:
+        for entry in decode_entries(group):
             if isinstance(entry, Leaf):
-                leaves[entry.path], self.homes[entry.path] = entry.contents, segment
+                leaves[entry.path], self._homes[entry.path] = entry.contents, segment
                 pending.pop(entry.path, None)
             elif isinstance(entry, Rows) and (leaf := leaves.get(entry.path)):
                 rows, size = pending.pop(entry.path, ([], 0))
@@ -115,9 +115,9 @@ class Replay:
                 else:
                     leaves[entry.path] = apply_rows(leaf, rows)
 
-    def finish(self) -> dict[Path, bytes]:
-        """Apply the remaining rows, and return the non-empty leaves."""
+    def finish(self) -> tuple[dict[Path, bytes], dict[Path, int]]:
+        """Apply the remaining rows. Return the non-empty leaves, and the segment of each one's last whole copy."""
         while self._pending:
             path, (rows, _) = self._pending.popitem()
             self._leaves[path] = apply_rows(self._leaves[path], rows)
-        return {path: contents for path, contents in self._leaves.items() if contents}
+        return {path: contents for path, contents in self._leaves.items() if contents}, self._homes

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sized
-from functools import partial
 from itertools import chain
 from typing import Any, Final, TypeVar, cast
 
@@ -355,6 +354,10 @@ class Database:
         for key in self.table.revert():
             self._learn_deadline(key, self._get(key))
 
+    def keys_to_index(self, paths: Iterable[Path]) -> list[bytes]:
+        """Return the keys with a deadline or a container below those *paths* of the keyspace that are in this table."""
+        return [key for path in paths if path[0] == self.number for key in self.table.keys_to_index(path[1:])]
+
     def learn(self, keys: Iterable[bytes], unchanged: dict[int, Paged]) -> None:
         """Rebuild the deadline and paged-value indexes for all *keys*, reusing the paged values in *unchanged*."""
         self.deadlines.clear()
@@ -498,10 +501,9 @@ class Keyspace:
         """Apply the state tree *leaves* from a state transfer, making the result checkpoint *sequence_number*."""
         self.whole.put(self._VERSION, self.clock.version)
         self._pages.write()
-        keys_below = partial(self._forest.keys_below, KEYS_SHAPE, leaves)
         is_whole = () in leaves or sum(len(database.table) for database in self._tables) <= len(leaves)
         indexed = [each for each in self._tables if not is_whole and (each.deadlines or each.large.values)]
-        replaced = {database: list(keys_below(database.number)) for database in indexed}
+        replaced = {database: database.keys_to_index(leaves) for database in indexed}
         self._forest.install(sequence_number, leaves)
         self._learn_whole()
         changed = self._pages.installed(leaves, _PAGES)
@@ -512,7 +514,7 @@ class Keyspace:
         unchanged = self._unchanged_values(changed)
         for database in self._tables:
             outdated = [key for key, value in database.large.values.items() if value.number not in unchanged]
-            keys = chain(replaced.get(database, ()), keys_below(database.number), outdated)
+            keys = chain(replaced.get(database, ()), database.keys_to_index(leaves), outdated)
             database.learn_some(dict.fromkeys(keys), unchanged)
 
     def rebuild_indexes(self) -> None:
@@ -528,7 +530,7 @@ class Keyspace:
         """Reload all deadlines, and the large values that have a part whose number is in *changed*."""
         unchanged = self._unchanged_values(changed)
         for database in self._tables:
-            database.learn(self._forest.keys_below(KEYS_SHAPE, [(database.number,)], database.number), unchanged)
+            database.learn(database.table.keys_to_index(()), unchanged)
         self.deadlines.watch(self._tables)
 
     def _learn_whole(self) -> None:

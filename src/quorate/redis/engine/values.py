@@ -142,6 +142,10 @@ class EntryCodec:
             value = _RESTORE[kind](items)
         return Entry(value, version, deadline)
 
+    def needs_index(self, value: Entry) -> bool:
+        """Whether an entry may be in a database's indexes of deadlines and of paged values."""
+        return bool(value.deadline) or type(value.value) is not bytes
+
     def copy(self, value: Entry) -> Entry:
         """Return an independent copy of an entry. A paged value is shared, as checkpoints store its pages apart."""
         contents = value.value
