@@ -15,6 +15,7 @@ from quorate.messages.reads import ReadReply
 from quorate.net.tls import Records
 from quorate.objects.direct import Plan, Request
 from quorate.state.table import Table as Table
+from quorate.storage.state_entries import Replay as Replay
 
 INTERFACE: int
 
@@ -268,11 +269,12 @@ Decision = tuple[int, int, int, tuple[bytes | None, ...], list[tuple[int, int, b
 """What enough replicas have said to a request: its session and timestamp, the outcome and the results. Then the
 replicas that have answered, each with its view and with whether it has sent results, and not only their digest."""
 
-ForRequests = tuple[list[int], list[int], list[Decision], list[Reply]]
+ForRequests = tuple[list[int], list[int], list[Decision], list[Reply], list[Reply]]
 """- The sessions whose callers have got their results.
 - Sessions in which enough replicas agree on the digest of the results, and the replica that sends them is late.
 - What enough replicas have said to other requests, or what callers cannot be told as it is.
-- Replies that the rules in Python have to count, as nobody has sent the results that the replicas agree on."""
+- Replies that the rules in Python have to count, as nobody has sent the results that the replicas agree on.
+- Replies to the audited request, once two of them differ."""
 ForReads = tuple[list[int], list[ReadReply]]
 """- The nonces of READs whose callers have got their results.
 - Answers that the rules in Python have to compare."""
@@ -311,7 +313,7 @@ class Mailbox:
         """The caller has sent this request, perhaps again. It is the present one of its session."""
 
     def audit(self, session: int, timestamp: int) -> None:
-        """Leave all replies to this request to the caller, in place of the request that was audited before."""
+        """Compare all replies to this request, also the late ones, in place of the request audited before."""
 
     def finish(self, session: int) -> None:
         """The session's present request has its result. Further replies to it are dropped."""

@@ -28,6 +28,15 @@ struct Expected {
     who: Who,
 }
 
+/// The request whose replies are all compared, also the late ones (`client.audit`).
+struct Audited {
+    request: (u64, u64),
+    /// The replies that Python has not got.
+    votes: Votes,
+    /// Whether two replies have differed. From then on Python gets all.
+    is_disputed: bool,
+}
+
 /// Who draws the conclusions from replies.
 enum Who {
     /// Nobody needs them any more.
@@ -44,8 +53,8 @@ enum Who {
 type Decision<'py> = (u64, u64, u64, Bound<'py, PyAny>, Vec<(u64, u64, bool)>);
 
 /// What has come for requests: the sessions whose callers have their results, and those whose results one replica still has
-/// to send; decisions; and replies for the rules in Python.
-type ForRequests<'py> = (Vec<u64>, Vec<u64>, Vec<Decision<'py>>, Vec<Bound<'py, PyAny>>);
+/// to send; decisions; replies for the rules in Python; and replies for the audit.
+type ForRequests<'py> = (Vec<u64>, Vec<u64>, Vec<Decision<'py>>, Vec<Bound<'py, PyAny>>, Vec<Bound<'py, PyAny>>);
 /// What has come for READs: the nonces of those whose callers have their results, and answers for the rules in Python.
 type ForReads<'py> = (Vec<u64>, Vec<Bound<'py, PyAny>>);
 /// Both, if there is anything, and what is left to the caller.
@@ -60,6 +69,7 @@ struct Taken<'py> {
     lacking: Vec<u64>,
     decisions: Vec<Decision<'py>>,
     replies: Vec<Bound<'py, PyAny>>,
+    disputed: Vec<Bound<'py, PyAny>>,
     answered_reads: Vec<Answered<'py>>,
     read_replies: Vec<Bound<'py, PyAny>>,
 }
@@ -80,8 +90,7 @@ pub struct Mailbox {
     /// Makes a Python object of a message.
     decode: Py<PyAny>,
     expected: Vec<Expected>,
-    /// Session and timestamp of the request whose replies all go to Python, also the late ones (`client.audit`).
-    audited: Option<(u64, u64)>,
+    audited: Option<Audited>,
     reading: Vec<Reading>,
     finished_reads: VecDeque<u64>,
 }
@@ -127,7 +136,7 @@ impl Mailbox {
     }
 
     fn audit(&mut self, session: u64, timestamp: u64) {
-        self.audited = Some((session, timestamp));
+        self.audited = Some(Audited { request: (session, timestamp), votes: Votes::default(), is_disputed: false });
     }
 
     fn finish(&mut self, session: u64) {
@@ -264,9 +273,8 @@ impl Mailbox {
     fn take_one<'py>(&mut self, py: Python<'py>, frame: &[u8], taken: &mut Taken<'py>) -> PyResult<bool> {
         let Some(envelope) = Envelope::read(frame) else { return Ok(false) };
         let Some(reply) = Reply::read(envelope.payload) else { return self.take_read_reply(py, &envelope, taken) };
-        if self.audited == Some((reply.session, reply.timestamp)) {
-            return Ok(false);
-        }
+        let disputed = self.compare(&reply, &envelope);
+        taken.disputed.extend(self.decoded(py, disputed)?);
         let Some(one) = self.expected.iter_mut().find(|one| one.session == reply.session) else { return Ok(false) };
         if reply.timestamp < one.timestamp || reply.timestamp == one.timestamp && matches!(one.who, Who::Nobody) {
             return Ok(true); // nobody needs it any more
@@ -301,6 +309,24 @@ impl Mailbox {
             }
         }
         Ok(true)
+    }
+
+    /// Keeps a reply to the audited request. Returns the payloads that Python has to judge, since they differ.
+    fn compare(&mut self, reply: &Reply<'_>, envelope: &Envelope<'_>) -> Vec<Vec<u8>> {
+        let request = (reply.session, reply.timestamp);
+        let Some(audited) = self.audited.as_mut().filter(|audited| audited.request == request) else {
+            return Vec::new();
+        };
+        let is_compared = reply.outcome == EXECUTED && *reply.client == self.client;
+        if is_compared && is_authentic(&self.keys_from_replicas, reply.replica, envelope) {
+            audited.votes.take(reply, envelope.payload);
+            audited.is_disputed |= !audited.votes.are_alike();
+        }
+        if audited.is_disputed {
+            audited.votes.take_all()
+        } else {
+            Vec::new()
+        }
     }
 
     fn take_read_reply<'py>(
@@ -347,10 +373,10 @@ impl<'py> Taken<'py> {
     /// Gives callers their results. Returns what is left for Python.
     fn tell_callers<Left>(self, rest: Vec<Left>) -> PyResult<Came<'py, Left>> {
         let is_unanswered = self.lacking.is_empty() && self.decisions.is_empty() && self.replies.is_empty();
-        let has_requests = !(self.answered.is_empty() && is_unanswered);
+        let has_requests = !(self.answered.is_empty() && is_unanswered && self.disputed.is_empty());
         let has_reads = !(self.answered_reads.is_empty() && self.read_replies.is_empty());
         let (answered, answered_reads) = (tell_callers(self.answered)?, tell_callers(self.answered_reads)?);
-        let requests = has_requests.then_some((answered, self.lacking, self.decisions, self.replies));
+        let requests = has_requests.then_some((answered, self.lacking, self.decisions, self.replies, self.disputed));
         Ok((requests, has_reads.then_some((answered_reads, self.read_replies)), rest))
     }
 }

@@ -81,6 +81,10 @@ impl Votes {
         whole.and_then(|vote| Reply::read(&vote.payload)).map_or(Verdict::LacksResults, Verdict::Certified)
     }
 
+    pub fn are_alike(&self) -> bool {
+        self.votes.windows(2).all(|pair| pair[0].said == pair[1].said)
+    }
+
     pub fn has_heard(&self, replica: u64) -> bool {
         self.votes.iter().any(|vote| vote.replica == replica)
     }

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from quorate import native
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
+from quorate.client.audit import Audit
 from quorate.client.operation_queue import queue_of
 from quorate.client.reads import Certificates
 from quorate.client.votes import Ballot, Votes
@@ -67,9 +68,11 @@ def carried_by(*operations: bytes, futures: list[Future[bytes]] | None = None) -
     return queue.take()
 
 
-def taken(answered: Any = (), lacking: Any = (), decisions: Any = (), replies: Any = (), rest: Any = ()) -> Any:
-    has_requests = bool(answered or lacking or decisions or replies)
-    return ([*answered], [*lacking], [*decisions], [*replies]) if has_requests else None, None, [*rest]
+def taken(
+    answered: Any = (), lacking: Any = (), decisions: Any = (), replies: Any = (), disputed: Any = (), rest: Any = ()
+) -> Any:
+    for_requests = ([*answered], [*lacking], [*decisions], [*replies], [*disputed])
+    return for_requests if any(for_requests) else None, None, [*rest]
 
 
 def decision(*voters: int, results: Any = (b"+OK\r\n",), views: tuple[int, ...] = (0, 0, 0, 0)) -> Any:
@@ -117,6 +120,35 @@ def test_nobody_gets_replies_to_a_request_that_has_its_result(mailbox: Any) -> N
 
     mailbox.expect(SESSION, TIMESTAMP + 1)
     assert mailbox.take(sealed(*map(reply, range(4)))) == taken()
+
+
+def test_an_audited_request_needs_no_python_while_its_replies_are_alike(mailbox):
+    mailbox.audit(SESSION, TIMESTAMP)
+
+    assert mailbox.take(sealed(*map(reply, range(3)))) == taken(decisions=[decision(0, 1, 2)])
+    assert mailbox.take(sealed(reply(3), reply(0, is_tentative=False))) == taken()
+
+
+@pytest.mark.parametrize("liar", range(4))
+def test_the_audit_names_a_replica_that_lies_early_or_late(mailbox, liar):
+    audit = Audit(4, 0)
+    audit.begin(SESSION, TIMESTAMP, 0)
+    mailbox.audit(SESSION, TIMESTAMP)
+    for replica in range(4):
+        if replica == 3:
+            mailbox.expect(SESSION, TIMESTAMP + 1)  # the client has gone on
+        for_requests, _, _ = mailbox.take(sealed(reply(replica, results=(b"lie" if replica == liar else b"truth",))))
+        for one in for_requests[-1] if for_requests else ():
+            audit.receive(one)
+
+    assert audit.counts == {liar: 1}
+
+
+def test_a_forged_reply_accuses_nobody(mailbox):
+    mailbox.audit(SESSION, TIMESTAMP)
+    mailbox.take(sealed(*map(reply, range(3))))
+
+    assert mailbox.take([REPLICAS[0].seal(reply(3, results=(b"lie",)))]) == taken()
 
 
 def test_what_waits_is_released_for_whoever_cannot_wait(mailbox: Any) -> None:
@@ -171,7 +203,7 @@ def test_callers_hear_from_the_rules_what_is_no_ordinary_answer(mailbox: Any, fi
     mailbox.launch(Switchboard(), (SESSION, TIMESTAMP, 0), 0, False, carried_by(b"x", futures=[future]))
     frames = sealed(*[reply(replica, **fields) for replica in range(3)])
 
-    (answered, lacking, decisions, replies), *nothing = mailbox.take(frames)
+    (answered, lacking, decisions, replies, _), *nothing = mailbox.take(frames)
     assert (answered, lacking, len(decisions), replies, nothing) == ([], [], 1, [], [None, []])
     assert not future.done()
 
@@ -278,7 +310,7 @@ def test_it_decides_as_the_rules_do_or_leaves_the_replies_to_them(sent: list[Rep
     for one in sent:
         votes.take(one)
         for_requests, _, rest = mailbox.take(sealed(one))
-        answered, lacking, decisions, handed_over = for_requests or ([], [], [], [])
+        answered, lacking, decisions, handed_over, _ = for_requests or ([], [], [], [], [])
         assert (answered, lacking, rest) == ([], [], [])
         if decisions:
             [(_, _, outcome, results, _)] = decisions

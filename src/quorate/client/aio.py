@@ -113,7 +113,7 @@ class AsyncClient:
         self._mailbox = self._make_mailbox()
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
-        self._coalescer.distance = self._distance
+        self._coalescer.distance, self._coalescer.complain = self._distance, self.inspections.complain
         self._receipts = Receipts(configuration, self._make_solo_session, self.inspections, reach)
         reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing, self._may_probe)
         self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self.inspections.ask)
@@ -528,7 +528,7 @@ class AsyncClient:
         if isinstance(message, Reply):
             if self._coalescer.audit.awaits(message):
                 self._authenticator.open(frame)
-                self.inspections.complain(self._coalescer.audit.receive(message))
+                self._coalescer.receive_audited(message)
             if self._coalescer.awaits(message):
                 verified = self._authenticator.open(frame)
                 assert isinstance(verified, Reply)

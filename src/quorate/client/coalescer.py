@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 from quorate.client.advice import Advice
 from quorate.client.audit import Audit
 from quorate.client.distance import Distance
-from quorate.client.gathering import Gathering
+from quorate.client.gathering import Gathering, Linger
 from quorate.client.operation_queue import append_if_it_fits, moved_to, offer, queue_of
 from quorate.client.session import Completed, Failed, SendRequest, Session
 from quorate.client.silence import NO_ANSWER, Reach, explain
@@ -125,6 +125,8 @@ class Coalescer:
         self.launch: Launch | None = None
         """The native sender, which also delivers results to callers. If None, Python does both."""
         self.distance: Distance | None = None
+        self.complain: Callable[[set[int]], None] = lambda outvoted: None
+        """Reports the replicas that an audit has found to contradict the quorum."""
         self._limits = limits
         self._reach = reach
         """Reports the connected replicas, for timeout messages."""
@@ -138,6 +140,7 @@ class Coalescer:
         self.advice = Advice(configuration.replica_count)
         self.audit = Audit(configuration.replica_count, microseconds_now())
         self._gathering = Gathering()
+        self._linger = Linger()
         self._do_writes_wait = False
         self._moved_at = 0
         """Time at which a request last started or completed."""
@@ -234,18 +237,26 @@ class Coalescer:
             if awaited:
                 self._settle(lane, now)
 
+    def receive_audited(self, reply: Reply) -> None:
+        """Process a verified reply to the audited request."""
+        self.complain(self.audit.receive(reply))
+
     def take_in(
         self,
         answered: Sequence[int],
         lacking: Sequence[int],
         decisions: Sequence[Decision],
         replies: Sequence[Reply],
+        disputed: Sequence[Reply] = (),
     ) -> None:
         """Process the native extension's findings about received replies (`Mailbox.take`).
 
         *answered* lists the sessions whose results it has delivered, and *lacking* those that have only an agreed
         digest. *decisions* are agreed outcomes for Python to handle, and *replies* are left for Python to count.
+        *disputed* are replies to the audited request that are not all alike.
         """
+        for reply in filter(self.audit.awaits, disputed):
+            self.receive_audited(reply)
         now = microseconds_now()
         for lane in self._lanes:
             if lane.number in answered:
@@ -324,7 +335,7 @@ class Coalescer:
         self._queue.shut()
         while self._queue:
             now = microseconds_now()
-            held_until = self._held_until()
+            held_until = max(self._held_until(), self._linger.held_until(len(self._queue), now))
             if now < held_until:
                 self._alarm.set(held_until)
                 return
@@ -462,6 +473,7 @@ class Coalescer:
         """Mark a session as free after its request has completed, and schedule the next dispatch."""
         self._moved_at = now
         self._gathering.expected = len(lane.carried)
+        self._linger.begin(len(lane.carried) + len(self._queue), now - lane.begun_at, now)
         lane.carried, lane.writes = (), False
         self._schedule()
 
