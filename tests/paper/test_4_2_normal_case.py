@@ -6,12 +6,13 @@ import pytest
 
 from quorate.config import Settings
 from quorate.core.log import Phase, open_batch
-from quorate.core.normal_case import MILLISECOND
+from quorate.core.normal_case import HOLD, HOLDING_MIN, MILLISECOND
 from quorate.core.quorum import quorums_of
 from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.codec import Envelope, decode_envelope, encode_batch, encode_envelope
 from quorate.messages.digests import NULL_DIGEST
 from quorate.messages.protocol import Batch, Chosen, Commit, Decided, FetchBatches, Prepare, PrePrepare, ViewChange
+from support.core.compiled import BOTH_RULES
 from support.core.group import Group
 
 SMALL = Settings(checkpoint_interval=4)
@@ -469,6 +470,51 @@ class TestEarlyVotes:
         slot.enter_view(3)
         assert slot.commits == {}
         assert slot.early_commits[2].view == 5
+
+
+def behind_a_batch(size, rules):
+    """A batch of *size* requests is proposed, but not prepared, and another client's request has followed."""
+    group = Group(4, rules=rules)
+    sessions, other = [group.open_session(timestamp=at + 1) for at in range(size)], group.open_session(1, 100)
+    silence(group)
+    group.sent.clear()
+    for session in sessions:
+        group.replicas[0].receive(
+            group.authenticators[0].open(group.request((b"add 1",), session, 1)), group.now, group.wall
+        )
+    group.settle(0)
+    group.submit(group.request((b"add 1",), other, 1, client=1), 0)
+    return group
+
+
+def proposed(group):
+    return sorted({message.sequence_number for message in said(group, 0, PrePrepare)})
+
+
+@BOTH_RULES
+def test_pp_9_few_clients_do_not_wait_for_each_other(rules):
+    assert len(proposed(behind_a_batch(HOLDING_MIN - 1, rules))) == 2
+
+
+@BOTH_RULES
+def test_pp_9_a_small_batch_waits_for_a_limited_time(rules):
+    group = behind_a_batch(HOLDING_MIN, rules)
+    assert len(proposed(group)) == 1
+    assert group.replicas[0].next_deadline() == group.now + HOLD
+
+    group.now += HOLD
+    group.settle(0)
+    assert len(proposed(group)) == 2
+
+
+@BOTH_RULES
+def test_pp_9_a_small_batch_follows_once_the_larger_is_executed(rules):
+    group = behind_a_batch(HOLDING_MIN, rules)
+    (first,) = said(group, 0, PrePrepare)
+    for backup in (1, 2, 3):
+        group.say(backup, Prepare(0, first.sequence_number, first.digest, backup), 0)
+
+    assert len(proposed(group)) == 2
 
 
 def test_several_batches_are_in_flight_inside_the_window() -> None:

@@ -63,6 +63,7 @@ impl Replica {
         let tentative = state.tentative.into_iter().map(|one| self.tentative_in_python(py, one, &state.log));
         set!(core, tentative, PyList::new(py, tentative.collect::<PyResult<Vec<_>>>()?)?);
         set!(core, proposed_at, state.proposed_at);
+        set!(core, proposed_requests, state.proposed_requests);
         set!(self.python.objects.log.bind(py), highest_proposed, state.log.highest_proposed);
         if state.waiting_is_changed {
             self.write_waiting(py, &state.waiting)?;

@@ -15,6 +15,10 @@ use crate::wire::{self, Digest, PRE_PREPARE};
 
 /// `normal_case.SPACED_BATCHES_MAX`.
 const SPACED_BATCHES_MAX: u64 = 24;
+/// `normal_case.HOLD`.
+const HOLD: i64 = 10_000;
+/// `normal_case.HOLDING_MIN`.
+const HOLDING_MIN: usize = 4;
 
 impl Replica {
     /// `normal_case.on_request`, for a request of an open session; false: Python has to look at it.
@@ -148,11 +152,19 @@ impl Replica {
         if !self.is_in_window(next) {
             None
         } else if next <= last_at_once {
-            Some(state.now)
+            Some(if self.is_filling() { state.proposed_at + HOLD } else { state.now })
         } else {
             (state.spacing > 0 && next <= last_at_once + SPACED_BATCHES_MAX)
                 .then_some(state.proposed_at + state.spacing)
         }
+    }
+
+    /// `normal_case.is_filling`.
+    fn is_filling(&self) -> bool {
+        let state = &self.state;
+        let is_in_progress = state.next_sequence_number > state.last_run() + 1;
+        let is_larger = state.proposed_requests >= HOLDING_MIN.max(state.waiting.ready.len() + 1);
+        is_in_progress && is_larger && state.spacing == 0
     }
 
     /// `replica.may_order_tick`.
@@ -186,7 +198,7 @@ impl Replica {
     fn propose_batch(&mut self, py: Python<'_>, number: u64, requests: Vec<Arc<Request>>) -> Turn<()> {
         let time = self.state.wall as u64;
         self.state.next_sequence_number = number + 1;
-        self.state.proposed_at = self.state.now;
+        (self.state.proposed_at, self.state.proposed_requests) = (self.state.now, requests.len());
         self.slot(py, number)?;
         let digest = batch_digest(time, requests.iter().map(|request| &request.digest));
         let batch = Arc::new(Batch::new(digest, time, requests));

@@ -227,6 +227,7 @@ pub struct State {
     pub next_sequence_number: u64,
     pub tentative: VecDeque<Tentative>,
     pub proposed_at: i64,
+    pub proposed_requests: usize,
     /// Number and digest of the COMMITs that are not sent yet.
     pub held_commits: Vec<(u64, Digest)>,
     pub commits_due: Option<i64>,

@@ -108,6 +108,7 @@ impl Replica {
             next_sequence_number: read!(core, next_sequence_number),
             interval: Interval { start, size, filled_after, filled_until },
             proposed_at: read!(core, proposed_at),
+            proposed_requests: read!(core, proposed_requests),
             spacing: read!(core, spacing),
             commits_due: read!(core, commits_due),
             pace: read_pace(self.python.objects.pace.bind(py))?,

@@ -144,6 +144,8 @@ class Core:
         """The batches after `last_executed` that are executed tentatively, in order, all of one view (TENT-1)."""
         self.proposed_at = 0
         """When this replica last proposed a batch."""
+        self.proposed_requests = 0
+        """The number of requests in that batch."""
         self.held_commits: list[Commit] = []
         """The COMMITs of this view that are not sent yet (COM-3)."""
         self.commits_due: int | None = None

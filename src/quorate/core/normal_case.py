@@ -36,6 +36,10 @@ FILL_MAX: Final = 128
 """Maximum number of empty batches proposed at once, so that their votes fit the links' queues (CP-6)."""
 SPACED_BATCHES_MAX: Final = 3 * SENDS_PER_ROUND_TRIP
 """Maximum number of batches in progress beyond `batches_in_flight`. A batch commits within two round trips."""
+HOLD: Final = 10 * MILLISECOND
+"""Maximum time for which a small batch waits behind a larger one, so that more clients join it."""
+HOLDING_MIN: Final = 4
+"""Minimum number of requests in a batch that holds another. Fewer clients gain less than they would wait."""
 
 
 def on_request(core: Core, opened: Opened) -> None:
@@ -112,8 +116,18 @@ def next_proposal_at(core: Core) -> int | None:
     filling = max(0, core.interval.filled_until - max(core.interval.filled_after, core.last_executed))
     excess = core.next_sequence_number - 1 - core.last_executed - filling - core.settings.batches_in_flight
     if excess < 0:
-        return core.now
+        return core.proposed_at + HOLD if is_filling(core) else core.now
     return core.proposed_at + core.spacing if core.spacing and excess < SPACED_BATCHES_MAX else None
+
+
+def is_filling(core: Core) -> bool:
+    """PP-9: whether the next batch waits for more clients: on short links, while a larger one is not executed yet.
+
+    Each batch costs every replica votes and a sync. Backups do not count this wait against the primary, since a batch
+    is in progress (TIMER-5)."""
+    is_in_progress = core.next_sequence_number - 1 > core.last_run
+    is_larger = core.proposed_requests >= max(HOLDING_MIN, core.waiting.ready_clients + 1)
+    return is_in_progress and is_larger and not core.spacing
 
 
 def propose_batch(core: Core, requests: list[Waiting]) -> None:
@@ -124,7 +138,7 @@ def propose_batch(core: Core, requests: list[Waiting]) -> None:
     """
     sequence_number = core.next_sequence_number
     core.next_sequence_number += 1
-    core.proposed_at = core.now
+    core.proposed_at, core.proposed_requests = core.now, len(requests)
     frames = tuple(waiting.frame for waiting in requests)
     digests = tuple(waiting.digest for waiting in requests)
     size = batch_bytes(Batch(core.wall, frames))

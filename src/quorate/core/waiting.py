@@ -132,6 +132,11 @@ class WaitingRequests:
         """Whether any pending request is still unordered in this view."""
         return bool(self._ready)
 
+    @property
+    def ready_clients(self) -> int:
+        """The number of clients with a request that is still unordered in this view."""
+        return len(self._ready)
+
     def add(self, waiting: Waiting, is_ordered: bool = False) -> bool:
         """Queue a request. Return False if it or a newer one of its session is queued already, or there is no room.
 
