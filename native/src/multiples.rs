@@ -62,17 +62,21 @@ impl Multiples {
         let (base, half) = (1 << self.bits, 1 << (self.bits - 1));
         let mut bytes = [0; 33];
         bytes[..32].copy_from_slice(scalar.as_bytes());
-        let (mut sum, mut carry) = (EdwardsPoint::identity(), 0);
+        // Many keys' multiples do not fit the CPU's caches. Read before any is added, they are loaded in parallel.
+        let (mut terms, mut carry) = (Vec::with_capacity(self.points.len() / half), 0);
         for (place, row) in self.points.chunks_exact(half).enumerate() {
             let (byte, bit) = (place * self.bits / 8, place * self.bits % 8);
             let digit = usize::from(u16::from_le_bytes([bytes[byte], bytes[byte + 1]]) >> bit) % base + carry;
             carry = usize::from(digit > half);
             match digit % base {
                 0 => (),
-                digit if digit <= half => sum += row[digit - 1],
-                digit => sum -= row[base - digit - 1],
+                digit if digit <= half => terms.push((row[digit - 1], false)),
+                digit => terms.push((row[base - digit - 1], true)),
             }
         }
-        sum
+        terms.iter().fold(
+            EdwardsPoint::identity(),
+            |sum, (point, is_negative)| if *is_negative { sum - point } else { sum + point },
+        )
     }
 }

@@ -14,6 +14,7 @@ from quorate.messages.proofs import Attest, FetchEvidence
 from quorate.messages.protocol import Inspect, Request
 from quorate.messages.reads import Await, Read
 from quorate.runtime import accounts, throttle
+from quorate.runtime.accounts import WINDOW, Accounts
 from quorate.runtime.throttle import Throttle
 
 A, B = b"a" * 32, b"b" * 32
@@ -272,3 +273,18 @@ def test_watches_that_outlast_the_activity_of_others_get_a_sixth_too(work):
         replica.serve(B, None, 50)
         assert replica.meter.may_watch(B)
     assert used / (replica.now - began) == pytest.approx(1 / 6, abs=0.02)
+
+
+def test_light_clients_are_reviewed_seldom_and_a_heavy_one_at_once():
+    accounts, reviews = Accounts(), 0
+    for now in range(1000, 3_000_000, 1000):
+        key = b"%d" % (now // 1000 % 1000)
+        reviews += accounts.review(now)
+        accounts.charge(key, key, 50, now)
+        accounts.note_activity(key, key, now)
+    assert reviews <= 3_000_000 // WINDOW
+
+    for now in range(3_000_000, 3_100_000, 1000):
+        accounts.review(now)
+        accounts.charge(b"heavy", b"heavy", 900, now)
+    assert accounts.throttled == {b"heavy"}

@@ -57,7 +57,9 @@ class Accounts(Generic[Connection]):
         self.heavy_connections: dict[Connection, Account] = {}
         self.throttled: set[bytes] = set()
         """The client keys that are throttled, as a whole or on one connection."""
-        self._reviewed_at = 0
+        self._most_reported = 0.0
+        """The largest of `_reported`, which no key's or connection's work exceeds."""
+        self._reviewed_at = self._reports_decayed_at = 0
         self._contended_until = 0
         self._paid_until = 0
 
@@ -84,6 +86,7 @@ class Accounts(Generic[Connection]):
         """Charge *work* microseconds to a connection. If it is being throttled, multiply them by *factor* and extend
         the delay."""
         self._reported[key] += work
+        self._most_reported = max(self._most_reported, self._reported[key])
         if work >= LONG_WORK and self.is_contended(now - work):
             self._contended_until += work
         if self.is_contended(now) and self.is_heavy(key, connection):
@@ -107,10 +110,15 @@ class Accounts(Generic[Connection]):
             self._accounts[key, None].work += closed.work
 
     def review(self, now: int) -> bool:
-        """Recompute which clients are throttled, if `REVIEW_INTERVAL` has passed. Return whether it had."""
-        if now < self._reviewed_at + REVIEW_INTERVAL:
+        """Recompute which clients are throttled, if that is due. Return whether it was.
+
+        A review visits every account. So it is frequent only while some client has had enough work to be heavy."""
+        may_be_heavy = self.throttled or self._most_reported >= HEAVY_CONNECTION * WINDOW
+        if now < self._reviewed_at + (REVIEW_INTERVAL if may_be_heavy else WINDOW):
             return False
         self._decay(now)
+        if now >= self._reports_decayed_at + WINDOW:
+            self._decay_reports(now)
         self._classify(now)
         return True
 
@@ -128,7 +136,11 @@ class Accounts(Generic[Connection]):
             account.charges *= factor
             if now >= account.present_until and account.work < 100:
                 del self._accounts[owner]
+
+    def _decay_reports(self, now: int) -> None:
+        passed, self._reports_decayed_at = now - self._reports_decayed_at, now
         factor = exp(-passed / REPORT_WINDOW)
+        self._most_reported *= factor
         self._reported = defaultdict(float, {key: work * factor for key, work in self._reported.items() if work > 1})
 
     def _classify(self, now: int) -> None:
