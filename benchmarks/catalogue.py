@@ -16,6 +16,7 @@ from benchmarks.parts import (
     http,
     large_keys,
     large_state,
+    light_clients,
     many_files,
     peers,
     ranges,
@@ -46,7 +47,7 @@ PARTS: Final = {
         Part(
             "Large state",
             "Many keys with values of 100 bytes, beside etcd.",
-            [large_state.many_keys],
+            [large_state.many_keys, large_state.restart_beside_baseline],
             [catching_up.restart_under_load],
         ),
         Part(
@@ -61,6 +62,11 @@ PARTS: Final = {
             [settings.variants, history.history],
         ),
         Part("Gateway", "Redis clients, beside one redis-server.", [gateway.beside_redis, gateway.large_value]),
+        Part(
+            "Light clients",
+            "Many clients that each make few calls.",
+            [light_clients.many_clients, light_clients.after_a_pause],
+        ),
         Part(
             "Files",
             "A FUSE mount, and trees of small files.",

@@ -36,7 +36,7 @@ _STEP_SHARE: Final = 1 / 3
 @click.option(
     "--baseline",
     type=click.Path(exists=True, file_okay=False, resolve_path=True),
-    help="Another checkout, to compare with its `files put` and its mount.",
+    help="Another checkout, to compare with its restart, its light clients, its `files put` and its mount.",
 )
 @click.option("--minutes", type=click.FloatRange(1), help=f"Time limit.  [default: {_MINUTES} at the default sizes]")
 @click.option("--publish", is_flag=True, help="Write benchmarks/RESULTS.md and the README's table.")

@@ -18,7 +18,7 @@ class Options:
     keys: int = 1_000_000
     full: bool = False
     baseline: str | None = None
-    """Another checkout, whose clients of the file service run too."""
+    """Another checkout, with which some workloads run too."""
 
     @property
     def slow_rounds(self) -> int:

@@ -7,8 +7,9 @@ from functools import partial
 from statistics import fmean
 from typing import Final
 
+from benchmarks.baseline import BASELINE, THIS, turns_of
 from benchmarks.load.operations import Operations
-from benchmarks.machine import megabytes
+from benchmarks.machine import Snapshot, megabytes
 from benchmarks.measurement import Metric, Sample
 from benchmarks.rounds import Options, Row, Rows, alternate
 from benchmarks.systems.etcd import TRANSACTION_SIZE, etcd
@@ -33,6 +34,25 @@ def many_keys(options: Options) -> Rows:
             found = alternate(turns, options.slow_rounds)
             yield found.row(f"peak memory: a {name}", name, Metric.MEGABYTES, (name, "running"))
             yield found.row(f"duration of a {name}", name, Metric.SECONDS)
+
+
+def restart_beside_baseline(options: Options) -> Rows:
+    """The CPU time and the memory of a restart, against those of another checkout."""
+    if options.baseline:
+        found = alternate(turns_of(lone_restart, options), options.rounds)
+        yield found.row("CPU time of a lone replica's restart", THIS, Metric.SECONDS, (THIS, BASELINE))
+        yield found.row("peak memory: a lone replica's restart", THIS, Metric.MEGABYTES, (THIS, BASELINE))
+
+
+def lone_restart(options: Options) -> Sample:
+    """Fill one replica, overwrite a quarter of its keys so that the log has changed rows, and restart it."""
+    with cluster_of(replicas=1) as cluster:
+        system = cluster.loaded()
+        system.fill(Operations(keys=options.keys, value_bytes=100))
+        system.fill(Operations(keys=options.keys // 4, value_bytes=100), _IN_FLIGHT)
+        cluster.restart(0)
+        pid = cluster.pids[0]
+        return {Metric.SECONDS: Snapshot.take([pid]).cpu_seconds, Metric.MEGABYTES: megabytes(pid)}
 
 
 def _writes(large: System, options: Options) -> Rows:

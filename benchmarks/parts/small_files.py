@@ -11,6 +11,7 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
+from benchmarks.baseline import BASELINE, THIS
 from benchmarks.machine import Snapshot
 from benchmarks.measurement import MeasurementFailed, Metric, Sample
 from benchmarks.processes import ROOT, output_of, python_module, temporary_processes
@@ -19,7 +20,7 @@ from benchmarks.systems.quorate import Cluster, cluster_of
 from benchmarks.systems.system import need_command
 
 _FOLDERS, _FILES_A_FOLDER, _FILE_BYTES = 40, 50, 4096
-_THIS, _BASELINE, _LOCAL = "this checkout", "baseline", "local disk"
+_LOCAL: Final = "local disk"
 _STATUS_RUNS: Final = 3
 
 
@@ -38,8 +39,8 @@ def put(options: Options) -> Rows:
             (folder := tree / str(number % _FOLDERS)).mkdir(parents=True, exist_ok=True)
             (folder / str(number)).write_bytes(os.urandom(_FILE_BYTES))
         found = alternate({name: partial(turn, one) for name, one in _clients(options).items()}, options.slow_rounds)
-    ratio = (_THIS, _BASELINE) if options.baseline else None
-    yield found.row(f"`files put` of {files:,} files of 4 KiB, for each file", _THIS, Metric.CPU, ratio)
+    ratio = (THIS, BASELINE) if options.baseline else None
+    yield found.row(f"`files put` of {files:,} files of 4 KiB, for each file", THIS, Metric.CPU, ratio)
 
 
 def git_status(options: Options) -> Rows:
@@ -56,14 +57,14 @@ def git_status(options: Options) -> Rows:
             mounted = stack.enter_context(cluster.mount(environment))
             turns[name] = partial(_warm_status, mounted / "clone", [pid for _, pid in cluster.processes.running()])
         found = alternate(turns, options.rounds)
-    for other in (name for name in turns if name != _THIS):
-        yield found.row("the CPU time of a warm `git status`", _THIS, Metric.MILLISECONDS, (_THIS, other))
+    for other in (name for name in turns if name != THIS):
+        yield found.row("the CPU time of a warm `git status`", THIS, Metric.MILLISECONDS, (THIS, other))
 
 
 def _clients(options: Options) -> dict[str, Mapping[str, str]]:
     """The environment in which each contender's commands run."""
-    baseline = {_BASELINE: {**os.environ, "PYTHONPATH": f"{options.baseline}/src"}} if options.baseline else {}
-    return {_THIS: os.environ, **baseline}
+    baseline = {BASELINE: {**os.environ, "PYTHONPATH": f"{options.baseline}/src"}} if options.baseline else {}
+    return {THIS: os.environ, **baseline}
 
 
 def _put(cluster: Cluster, tree: Path, path: str, environment: Mapping[str, str]) -> None:

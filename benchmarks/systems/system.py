@@ -34,10 +34,10 @@ class System:
         with self.around_turn():
             return self.load.measure(order)
 
-    def fill(self, operations: Operations) -> None:
+    def fill(self, operations: Operations, in_flight: int = _FILL_IN_FLIGHT) -> None:
         """Set every key once."""
         sets = replace(operations, is_read=False, is_scattered=False)
-        self.load.measure(Order(outstanding=_FILL_IN_FLIGHT, operations=sets, is_filling=True, seconds=_FILL_SECONDS))
+        self.load.measure(Order(outstanding=in_flight, operations=sets, is_filling=True, seconds=_FILL_SECONDS))
 
 
 @dataclass(frozen=True)
