@@ -1,4 +1,4 @@
-//! One database while commands run on it: `quorate.redis.engine.keyspace.Database`.
+//! One database while commands run on it: `quorate.redis.engine.database.Database`.
 
 use pyo3::intern;
 use pyo3::prelude::*;

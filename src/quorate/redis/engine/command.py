@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from quorate import features
 from quorate.redis.engine.choice import Choices
+from quorate.redis.engine.database import Database
 from quorate.redis.engine.errors import (
     STRING_TOO_LONG,
     CommandError,
@@ -16,7 +17,7 @@ from quorate.redis.engine.errors import (
     unknown_subcommand,
     wrong_arity,
 )
-from quorate.redis.engine.keyspace import Database, Keyspace
+from quorate.redis.engine.keyspace import Keyspace
 from quorate.redis.engine.limits import LONGEST_STRING, SCRIPT_STEPS_AN_OPERATION, Limits
 from quorate.redis.engine.operation import Pipeline, Transaction
 from quorate.redis.engine.reply import RESP2, RESP3, Dialect

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from quorate.redis.engine.clock import Clock
 
 if TYPE_CHECKING:
-    from quorate.redis.engine.keyspace import Database
+    from quorate.redis.engine.database import Database
 
 _VOID_DEADLINES = 1000
 """Number of stale heap entries tolerated, plus one per valid entry."""

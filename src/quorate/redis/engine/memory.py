@@ -27,8 +27,8 @@ from quorate.redis.engine.values import KEYS_SHAPE, MemberSet, kind_of
 from quorate.redis.engine.work import UNLIMITED, Work
 
 if TYPE_CHECKING:
+    from quorate.redis.engine.database import Database
     from quorate.redis.engine.deadlines import Deadlines
-    from quorate.redis.engine.keyspace import Database
 
 OUT_OF_MEMORY: Final = "OOM command not allowed when used memory > 'maxmemory'."
 GROWING: Final = frozenset(

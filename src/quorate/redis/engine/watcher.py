@@ -17,7 +17,8 @@ from quorate.redis.engine.memory import GROWING, OUT_OF_MEMORY
 
 if TYPE_CHECKING:
     from quorate.redis.engine.command import Call, Command
-    from quorate.redis.engine.keyspace import Database, Keyspace
+    from quorate.redis.engine.database import Database
+    from quorate.redis.engine.keyspace import Keyspace
 
 
 def wanted_events(setting: bytes) -> frozenset[int]:

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from quorate.contract.tracking import UNTRACKED
 from quorate.redis.engine.arguments import range_argument
 from quorate.redis.engine.command import ALL_KEYS, NO_KEYS, TWO_KEYS, Call, Command, Kind
+from quorate.redis.engine.database import Database
 from quorate.redis.engine.errors import (
     DATABASE_OUT_OF_RANGE,
     NO_SUCH_KEY,
@@ -17,7 +18,6 @@ from quorate.redis.engine.errors import (
     unknown_subcommand,
     wrong_arity,
 )
-from quorate.redis.engine.keyspace import Database
 from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.engine.operation import DATABASES
 from quorate.redis.engine.reply import OK, ONE, ZERO, bulk, bulks, integer

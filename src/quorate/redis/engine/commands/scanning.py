@@ -15,9 +15,9 @@ from zlib import crc32
 from quorate import features
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
+from quorate.redis.engine.database import Database
 from quorate.redis.engine.errors import SYNTAX, CommandError
 from quorate.redis.engine.glob import Matcher, paid_matcher
-from quorate.redis.engine.keyspace import Database
 from quorate.redis.engine.limits import LONGEST_SCAN_COUNT
 from quorate.redis.engine.reply import array, bulk, bulks, check_room, double_text
 from quorate.redis.engine.sorted_set import SortedSet
