@@ -5,6 +5,7 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 GENERATORS := $(VENV)/generators
+NEWER_REDIS := $(VENV)/redis-8.8.0/bin/redis-server $(VENV)/valkey-9.1.0/bin/valkey-server
 ARGS ?=
 PROFILE := release
 CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
@@ -54,6 +55,9 @@ wheels: $(VENV)/.installed native  ## Build the packages quorate and quorate-nat
 # Without a Rust toolchain (exit code 3) the tests run in Python, except in CI.
 with_native = tools/build_native.sh $(VENV) $(1) || { [ $$? = 3 ] && [ "$$CI" != true ] && export QUORATE_NATIVE=0; } &&
 FOR_TESTS := $(VENV)/.tests-compiled packages-for-test
+ifeq ($(CI),true)
+test test-full test-long test-long-part: newer-redis
+endif
 
 test: $(FOR_TESTS)  ## Lint, types and the quick tests, in about six minutes; ARGS goes to pytest.
 	@$(call with_native,$(PROFILE)) $(PYTEST) --tier quick $(ARGS)
@@ -146,6 +150,14 @@ fuzz: $(VENV)/.installed-for-development  ## Ten minutes of bytes that nobody me
 .PHONY: like-python
 like-python: $(VENV)/.installed-for-development native  ## 20,000 generated programs in a service and in plain Python; ARGS="--first 7 --count 1" chooses.
 	cd tests && nice -n 10 ../$(BIN)/python -m objects.like_python.run $(ARGS)
+
+.PHONY: newer-redis
+newer-redis: $(NEWER_REDIS)  ## Fetch Redis 8.8 and Valkey 9.1 from conda-forge; tests compare with them what Debian's Redis 7.0 lacks.
+
+$(NEWER_REDIS): | $(BIN)/python
+	@type -P micromamba >/dev/null || { echo "$(@F) comes from conda-forge: install micromamba" >&2; exit 1; }
+	micromamba create --quiet --yes --prefix $(abspath $(@D)/..) --override-channels --channel conda-forge \
+	  $(subst -,-server=,$(notdir $(abspath $(@D)/..)))
 
 redis-py: $(VENV)/.installed  ## redis-py's own tests against a cluster of four, in ten minutes; ARGS="-k lock" chooses.
 	nice -n 10 $(BIN)/python tools/redis_py.py $(ARGS)

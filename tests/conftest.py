@@ -25,7 +25,7 @@ from quorate.objects.code import agreed_values, interception
 from support.deadlines import scaled
 
 pytest_plugins = ["support.tiers", "support.forking"]
-pytest.register_assert_rewrite("support.clusters", "support.core", "support.members")
+pytest.register_assert_rewrite("support.clusters", "support.core", "support.members", "support.redis.replies")
 
 settings.register_profile("quorate", deadline=None)
 settings.load_profile("quorate")

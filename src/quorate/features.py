@@ -112,3 +112,6 @@ SUBCLASS_RULES: Final = 6  # with `multi_party`, no built-in call gets around an
 EXACT_SKETCHES: Final = 6  # `*catalogue` describes records without the fields that they have lost
 STEP_DOWN: Final = 6  # a release that knows this format answers STEP-DOWN, whichever format is in use
 DROPPED_FIELDS: Final = 6  # in new versions of classes, results leave out the fields that a record has lost
+
+# Format 6: Redis
+REDIS_7_4: Final = 6  # fields of hashes expire; the commands whose rows name this feature, and their options

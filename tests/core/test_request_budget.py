@@ -23,7 +23,7 @@ from support.core.group import Group
 from support.core.redis_group import operation
 from support.core.services import Blocks, fastest, objects, sample_redis
 from support.redis.kinds import python_service
-from support.redis.random_commands import TEMPLATES
+from support.redis.random_commands import ALL_TEMPLATES
 
 SCRIPT = operation(b"EVAL return(redis.call('INCR','n')) 0")
 WORKLOADS = {
@@ -109,7 +109,7 @@ def test_the_log_level_of_a_replica_does_not_change_the_count(caplog):
     assert counted[0] == counted[1]
 
 
-@pytest.mark.parametrize("family", TEMPLATES)
+@pytest.mark.parametrize("family", ALL_TEMPLATES)
 def test_redis_counts_the_same_without_the_native_extension(family):
     drawn = samples(None, partial(sample_redis, family), 400)
     operations = [each for each in drawn if b"maxmemory" not in each]  # a limit turns the native commands off
@@ -122,7 +122,7 @@ def problems(service, operations):
     return [finding.problem for finding in Trial(plan).run().findings]
 
 
-@pytest.mark.parametrize("name", [*WORKLOADS, *TEMPLATES])
+@pytest.mark.parametrize("name", [*WORKLOADS, *ALL_TEMPLATES])
 def test_the_count_is_the_same_after_a_restart_or_a_rollback(name):
     service, sample = WORKLOADS.get(name, (RedisService, partial(sample_redis, name)))
     assert not problems(service, samples(service, sample, 120))

@@ -24,7 +24,7 @@ from support.core.group import Group
 from support.core.redis_group import operation
 from support.core.services import Blocks, CachedNotes, Notes, PythonNotes, fastest, objects, sample_redis
 from support.redis.kinds import python_service
-from support.redis.random_commands import TEMPLATES
+from support.redis.random_commands import ALL_TEMPLATES
 
 
 class Watchers(Group):
@@ -84,7 +84,7 @@ ALWAYS_WATCHED = [
 ]
 
 
-@pytest.mark.parametrize("family", TEMPLATES)
+@pytest.mark.parametrize("family", ALL_TEMPLATES)
 def test_no_change_is_missed_in_redis(family, seed):
     sample = partial(sample_redis, family)
     judge(python_service if (seed + len(family)) % 2 else RedisService, sample, seed, questions=ALWAYS_WATCHED)
@@ -93,7 +93,7 @@ def test_no_change_is_missed_in_redis(family, seed):
 SAMPLERS = [(service, None) for service in (Notes, PythonNotes, CachedNotes, Blocks, objects)]
 SAMPLERS += [(FileService, files.sample_operation)]
 SAMPLERS += [
-    (RedisService if len(family) % 2 else python_service, partial(sample_redis, family)) for family in TEMPLATES
+    (RedisService if len(family) % 2 else python_service, partial(sample_redis, family)) for family in ALL_TEMPLATES
 ]
 
 

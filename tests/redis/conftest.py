@@ -6,23 +6,42 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterator
-from pathlib import Path
+from contextlib import ExitStack, closing, contextmanager
 
 import pytest
 
 from quorate.local.addresses import free_ports
-from support.needs import need_program
+from support.needs import need_newer_server, need_program
 from support.redis.subjects import Oracle, Subject
 
 
 @pytest.fixture(scope="session")
 def redis_port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
     """A redis-server for the session, on a port of its own."""
-    binary = need_program("redis-server", "redis-server")
+    with _running(need_program("redis-server", "redis-server"), tmp_path_factory.mktemp("redis")) as port:
+        yield port
+
+
+@pytest.fixture
+def newer_server(tmp_path):
+    """Starts "redis" 8.8 or "valkey" 9.1 in `tmp_path`, and returns a connection to it."""
+
+    def start(name="redis"):
+        port = stack.enter_context(_running(need_newer_server(name), tmp_path, "--enable-debug-command", "local"))
+        return stack.enter_context(closing(Oracle(port)))
+
+    with ExitStack() as stack:
+        yield start
+
+
+@contextmanager
+def _running(binary, folder, *more):
     port = free_ports(1)[0]
-    folder: Path = tmp_path_factory.mktemp("redis")
     options = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", str(folder)]
-    with (folder / "log").open("wb") as log, subprocess.Popen([binary, *options], stdout=log, stderr=log) as server:
+    with (
+        (folder / "log").open("wb") as log,
+        subprocess.Popen([binary, *options, *more], stdout=log, stderr=log) as server,
+    ):
         try:
             _wait_for(port)
             yield port

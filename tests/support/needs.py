@@ -2,6 +2,7 @@
 
 import os
 import shutil
+from pathlib import Path
 
 import pytest
 
@@ -22,6 +23,12 @@ def unavailable(problem, remedy):
 def need_program(name, package):
     """Return the path of a program that comes with the Debian *package*."""
     return shutil.which(name) or unavailable(f"{name} is not installed", f"run `sudo apt-get install {package}`")
+
+
+def need_newer_server(name):
+    """Return the path of `redis-server` or `valkey-server` from conda-forge."""
+    found = sorted((Path(__file__).parents[2] / ".venv").glob(f"{name}-*/bin/{name}-server"))
+    return found[-1] if found else unavailable("Redis 8.8 and Valkey 9.1 are not here", "run `make newer-redis`")
 
 
 def need_root():

@@ -41,10 +41,11 @@ from quorate.errors import ConfigurationError, RequestFailed
 from quorate.folders.folder import CLIENT_FOLDER, CLUSTER_FILE
 from quorate.local.addresses import LOOPBACK
 from quorate.monitor.service_manager import notify
+from quorate.redis.engine.catalogue import SINCE_7_4
 from quorate.redis.engine.limits import LONGEST_STRING_BY_DEFAULT, limits_for
 from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
 from quorate.redis.engine.settings import LONGEST
-from quorate.redis.gateway import ClusterFacts, GatewayLimits, RespServer, ScanLimits, User, serve_redis
+from quorate.redis.gateway import ClusterFacts, GatewayLimits, RespServer, ScanLimits, User, replies, serve_redis
 from quorate.redis.gateway.limits import SHORT_COMMAND_BYTES
 from quorate.redis.gateway.scanner import split_arguments
 from quorate.redis.gateway.users import DEFAULT, Users
@@ -297,8 +298,7 @@ async def _serve(listener: _Listener, directory: Path, others: dict[bytes, Path]
             stack.enter_context(served)
             if await startup.wait_for_cluster(client):
                 is_known = asyncio.Event()
-                longest = follow_longest_string(client, listener.limits.scan, is_known, server.settings.was_set)
-                following.append(asyncio.create_task(longest))
+                following.append(asyncio.create_task(_follow_state(client, server, is_known)))
                 with suppress(TimeoutError):
                     await asyncio.wait_for(is_known.wait(), _SETTING_SECONDS)
                 announce(REDIS, Address(*server.address), "Redis protocol at ", listener.as_json)
@@ -341,14 +341,14 @@ async def follow_password(
             complaint = str(error)
 
 
-async def follow_longest_string(
-    client: AsyncClient, limits: ScanLimits, is_known: asyncio.Event, was_set: asyncio.Event
-) -> None:
-    """Keep the string size limit in step with the cluster's proto-max-bulk-len. The setting is read again when the
+async def _follow_state(client: AsyncClient, server: RespServer, is_known: asyncio.Event) -> None:
+    """Keep the server in step with the cluster's proto-max-bulk-len and state format. They are read again when the
     cluster reports a change, and after each CONFIG SET through this gateway. Polling would count as activity, and get
     heavy clients throttled.
     """
-    question = encode_operation(Pipeline(0, 2, encode_command([b"CONFIG", b"GET", LONGEST])))
+    limits, was_set = server.limits.scan, server.settings.was_set
+    commands = [b"CONFIG", b"GET", LONGEST], [b"COMMAND", b"INFO", min(SINCE_7_4)]
+    question = encode_operation(Pipeline(0, 2, b"".join(map(encode_command, commands))))
     before_pieces = encode_command([LONGEST, b"%d" % limits.argument_bytes])
     while True:
         was_set.clear()
@@ -357,8 +357,11 @@ async def follow_longest_string(
         except RequestFailed:
             change = asyncio.sleep(1.0)
         else:
-            if answer.startswith(b"*2\r\n") and (limits.are_pieces_known or answer != before_pieces):
-                limits.allow(int(split_arguments(answer)[1]))
+            if answer.startswith(b"*2\r\n"):
+                setting = answer[: replies.end_of_reply(answer, 0)]
+                if limits.are_pieces_known or setting != before_pieces:
+                    limits.allow(int(split_arguments(setting)[1]))
+                server.follow_format(answer[len(setting) :] != replies.array([replies.null(2)]))
             is_known.set()
             change = client.until_changed(question, answer)
         waits = asyncio.create_task(change), asyncio.create_task(was_set.wait())

@@ -7,77 +7,13 @@ from __future__ import annotations
 
 from typing import Any
 
-import hiredis
 import pytest
 from hypothesis import given, note, settings
 from hypothesis import strategies as st
 
 from support.redis.random_commands import TEMPLATES, one_command
+from support.redis.replies import check_reply, parsed_reply
 from support.samples import short_and_long
-
-# What Redis answers in an order of its own, or with a time that goes on between two questions.
-_UNORDERED = {"KEYS", "HKEYS", "HVALS", "SMEMBERS", "SINTER", "SUNION", "SDIFF", "SPOP"}
-_UNORDERED_PAIRS = {"HGETALL"}
-_UNORDERED_SCAN = {"SCAN", "SSCAN", "HSCAN", "ZSCAN"}
-_PASSING = {b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"}
-"""Facts of XINFO that depend on the time, or on how redis-server keeps a stream."""
-_TIMES = {"TTL": 60, "EXPIRETIME": 60, "PTTL": 60_000, "PEXPIRETIME": 60_000}
-
-
-def _parsed(reply: bytes) -> Any:
-    reader = hiredis.Reader(replyError=str, protocolError=str)
-    reader.feed(reply)
-    return reader.gets()
-
-
-def _canonical(name: str, reply: bytes) -> Any:
-    """What must be equal: the bytes, unless Redis is free to choose them."""
-    if reply[:1] in b"-_+" or reply.startswith((b"$-1", b"*-1")):
-        return reply
-    parsed = _parsed(reply)
-    if name in _UNORDERED and isinstance(parsed, list):
-        return reply[:1], sorted(parsed)
-    if name in _UNORDERED_PAIRS:
-        return reply[:1], sorted(parsed.items() if isinstance(parsed, dict) else _pairs(parsed))
-    if name in _UNORDERED_SCAN:
-        cursor, elements = parsed
-        if name == "ZSCAN":  # Redis spells a large score as it is stored, which depends on the set's encoding
-            elements[1::2] = [float(score) if abs(float(score)) >= 1e17 else score for score in elements[1::2]]
-        return cursor, sorted(elements if name in ("SCAN", "SSCAN") else _pairs(elements))
-    if name == "XINFO" or (name == "XPENDING" and parsed and isinstance(parsed[0], list)):
-        return reply[:1], _without_passing_facts(parsed)
-    return reply
-
-
-def _without_passing_facts(parsed: Any) -> Any:
-    """The answer of XINFO or XPENDING, without what is another thing a moment later."""
-    if isinstance(parsed, dict):
-        parsed = [part for pair in parsed.items() for part in pair]
-    if not isinstance(parsed, list):
-        return parsed
-    if len(parsed) == 4 and isinstance(parsed[1], bytes) and isinstance(parsed[2], int):
-        return [parsed[0], parsed[1], parsed[3]]  # a pending entry: id, consumer, milliseconds, deliveries
-    if len(parsed) == 3 and isinstance(parsed[1], int) and isinstance(parsed[2], int):
-        return [parsed[0], parsed[2]]  # the same within a consumer
-    before = [None, *parsed]
-    return [
-        _without_passing_facts(part)
-        for name, part in zip(before, parsed, strict=False)
-        if not (isinstance(name, bytes) and name in _PASSING)
-    ]
-
-
-def _pairs(flat: list[bytes]) -> list[tuple[bytes, bytes]]:
-    return list(zip(flat[::2], flat[1::2], strict=True))
-
-
-def _check(name: str, expected: bytes, actual: bytes) -> None:
-    if name in _TIMES and expected[:1] == actual[:1] == b":" and (time := _parsed(expected)) > 0:
-        assert abs(_parsed(actual) - time) < _TIMES[name]
-        return
-    if actual.startswith(b"-ERR string exceeds"):  # Quorate goes on to name the limit
-        actual = actual.partition(b": the limit is")[0] + b"\r\n"
-    assert _canonical(name, actual) == _canonical(name, expected)
 
 
 @pytest.mark.parametrize("family", TEMPLATES)
@@ -91,14 +27,14 @@ def test_replies_are_those_of_redis(family: str, protocol: int, oracle: Any, new
     def check(commands: list[list[str]]) -> None:
         oracle.start_over(protocol)
         subject = new_subject(protocol)
-        seconds, microseconds = _parsed(oracle.ask("TIME"))
+        seconds, microseconds = parsed_reply(oracle.ask("TIME"))
         subject.time = int(seconds) * 1_000_000 + int(microseconds)
         database = 0
         for words in commands:
             arguments = [word.encode("latin-1") for word in words]
             note(f"{arguments}")
             expected, actual = oracle.ask(*arguments), subject.ask(*arguments, database=database)
-            _check(words[0].upper(), expected, actual)
+            check_reply(words[0].upper(), expected, actual)
             if words[0].upper() == "SELECT" and actual == b"+OK\r\n":
                 database = int(words[1])
 
@@ -108,7 +44,7 @@ def test_replies_are_those_of_redis(family: str, protocol: int, oracle: Any, new
 def test_zscan_gives_the_value_of_a_large_score(oracle, subject):
     oracle.start_over(2)
     for words in (("ZADD", "a", "1e17", "x"), ("ZSCAN", "a", 0), ("ZADD", "a", "1e17", "y" * 99), ("ZSCAN", "a", 0)):
-        _check(words[0], oracle.ask(*words), subject.ask(*words))
+        check_reply(words[0], oracle.ask(*words), subject.ask(*words))
 
 
 def test_a_range_of_ranks_ignores_the_offset_of_an_unbounded_limit(oracle, subject):

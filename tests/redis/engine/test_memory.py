@@ -10,7 +10,7 @@ import pytest
 from quorate.redis.engine import Transaction, encode_operation
 from quorate.redis.engine.memory import counted_size_of
 from quorate.redis.engine.paged.pages import Paged
-from support.redis.random_commands import TEMPLATES, random_command
+from support.redis.random_commands import ALL_TEMPLATES, TEMPLATES, random_command
 from support.redis.subjects import Subject, command
 
 KEYS = [f"key:{number}" for number in range(200)]
@@ -40,7 +40,7 @@ def _fill(subject: Subject, policy: str) -> None:
         subject.ask("SET", key, "x" * 100, *deadline)
 
 
-@pytest.mark.parametrize("family", TEMPLATES)
+@pytest.mark.parametrize("family", ALL_TEMPLATES)
 def test_the_estimate_follows_from_the_contents(family: str, subject: Subject) -> None:
     """After any commands, and at a replica that fetched the state."""
     choose = Random(family).choice
@@ -57,7 +57,7 @@ def test_the_estimate_follows_from_the_contents(family: str, subject: Subject) -
     assert _used(subject) == _sum(subject) == _used(other)
 
 
-@pytest.mark.parametrize("family", TEMPLATES)
+@pytest.mark.parametrize("family", ALL_TEMPLATES)
 def test_existing_keys_are_counted_in_steps_while_they_change(family, subject, monkeypatch):
     """Also through a rollback and a state transfer."""
     monkeypatch.setattr("quorate.redis.engine.memory.COUNTED_A_STEP", 5)

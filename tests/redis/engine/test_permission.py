@@ -31,7 +31,7 @@ from quorate.runtime.disk.durable_service import DurableService
 WITHOUT_KEYS = {
     *("command", "config", "dbsize", "echo", "function", "info", "ping", "publish", "role", "script", "select", "time"),
 }
-
+WITH_OWN_RULES = {"msetex", "xread", "xreadgroup"}
 
 KEY_REFUSED = b"-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
 PREFIXES = (b"a:", b"b:")
@@ -52,7 +52,7 @@ def execute(service: RedisService, *words: str, prefixes: tuple[bytes, ...] = PR
 def test_every_command_says_which_keys_it_uses() -> None:
     """A command that is added has to stand in one of these places."""
     placed = {name for name, known in COMMANDS.items() if known.keys != NO_KEYS and name not in COUNTED_KEYS}
-    named = [OF_ALL_KEYS, WITHOUT_KEYS, set(COUNTED_KEYS), SUBCOMMANDS_ON_KEYS, {"xread", "xreadgroup"}, placed]
+    named = [OF_ALL_KEYS, WITHOUT_KEYS, set(COUNTED_KEYS), SUBCOMMANDS_ON_KEYS, WITH_OWN_RULES, placed]
     rows = {row.name for command in COMMANDS.values() for row in (command.subcommands or {}).values()}
     assert sum(map(len, named)) == len(set().union(*named))
     assert set().union(*named) - rows == set(COMMANDS)
@@ -71,6 +71,8 @@ def test_every_command_says_which_keys_it_uses() -> None:
         ("BITOP AND k1 k2 k3", "k1 k2 k3"),
         ("SET k v EX 5", "k"),
         ("MSET k1 v k2 v", "k1 k2"),
+        ("MSETEX 2 k1 v k2 v EX 5", "k1 k2"),
+        ("MSETEX -1 k1 v", ""),
         ("DEL k1 k2 k3", "k1 k2 k3"),
         ("RENAME k1 k2", "k1 k2"),
         ("ZUNIONSTORE d 2 k1 k2 WEIGHTS 1 2", "d k1 k2"),

@@ -9,7 +9,7 @@ import pytest
 
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.limits import Limits
-from support.redis.random_commands import TEMPLATES, random_command
+from support.redis.random_commands import ALL_TEMPLATES, random_command
 
 ROOM = 48
 """All replies to one operation may have so many bytes: enough for a number or an id."""
@@ -25,7 +25,7 @@ def _contents(service: RedisService, number: int) -> list[bytes]:
     return digests
 
 
-@pytest.mark.parametrize("family", TEMPLATES)
+@pytest.mark.parametrize("family", ALL_TEMPLATES)
 def test_a_command_that_is_refused_has_changed_nothing(
     family: str, new_subject: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -11,7 +11,7 @@ from quorate.redis.engine.limits import LONGEST_NUMBER
 from quorate.redis.gateway.scanner import Command
 from quorate.redis.gateway.session import Queue
 from quorate.redis.gateway.transaction import SHORT_REPLIES, enqueue, may_have_large_reply
-from support.redis.random_commands import TEMPLATES, random_command
+from support.redis.random_commands import ALL_TEMPLATES, random_command
 from support.redis.subjects import command
 
 
@@ -39,7 +39,7 @@ def test_what_counts_as_large(transaction, expected):
 def test_what_counts_as_short_is_short(subject):
     assert {name.decode() for name in SHORT_REPLIES} <= set(COMMANDS)
     random = Random(1)
-    for family in sorted(TEMPLATES):
+    for family in sorted(ALL_TEMPLATES):
         for _ in range(500):
             words = random_command(random.choice, family)
             reply = subject.ask(*words)

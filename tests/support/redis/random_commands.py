@@ -10,10 +10,10 @@ from typing import Any
 from hypothesis import strategies as st
 
 
-def _read_templates() -> dict[str, list[str]]:
-    """The templates of each family, in `commands.txt`."""
+def _read_templates(name: str) -> dict[str, list[str]]:
+    """The templates of each family, in the file *name*."""
     families: dict[str, list[str]] = {}
-    for line in (Path(__file__).parent / "commands.txt").read_text().splitlines():
+    for line in (Path(__file__).parent / name).read_text().splitlines():
         if line.startswith("["):
             family = families.setdefault(line.strip("[]"), [])
         elif line and not line.startswith("#"):
@@ -21,7 +21,10 @@ def _read_templates() -> dict[str, list[str]]:
     return families
 
 
-TEMPLATES = _read_templates()
+TEMPLATES = _read_templates("commands.txt")
+NEWER_TEMPLATES = _read_templates("newer_commands.txt")
+"""Families with commands that redis-server 7.0 lacks."""
+ALL_TEMPLATES = TEMPLATES | NEWER_TEMPLATES
 
 _INTEGERS = ["0", "1", "-1", "2", "3", "10", "-7", "100", "9223372036854775807", "-9223372036854775808"]
 _NUMBERS = [*_INTEGERS, "007", "+1", " 1", "1.5"]
@@ -66,7 +69,7 @@ Choose = Callable[[Sequence[Any]], Any]
 
 def random_command(choose: Choose, family: str) -> list[str]:
     """A command of a family, or one on keys."""
-    template = choose(TEMPLATES[family] + TEMPLATES["keys" if family != "algebra" else family])
+    template = choose(ALL_TEMPLATES[family] + ALL_TEMPLATES["keys" if family != "algebra" else family])
     arguments = _fill(choose, template)
     bend = choose(range(30))
     if bend == 0:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from quorate import features
+from quorate.messages.access import STATE_FORMAT
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.commands import (
     bitfields,
@@ -40,12 +42,12 @@ from quorate.redis.engine.errors import (
 from quorate.redis.engine.reply import EMPTY_ARRAY, array, bulk, bulks, integer
 
 
-def command_for(arguments: list[bytes]) -> Command:
+def command_for(arguments: list[bytes], state_format: int = STATE_FORMAT) -> Command:
     """Look up the command or subcommand in *arguments*. Raises CommandError if it is unknown or its arity is wrong.
 
     Gateways call this too, to reject such a command as soon as it is queued after MULTI.
     """
-    command = command_named(arguments[0])
+    command = command_named(arguments[0], state_format)
     if command is None:
         raise unknown_command(arguments)
     if not command.accepts(len(arguments)):
@@ -58,9 +60,10 @@ def command_for(arguments: list[bytes]) -> Command:
     return subcommand
 
 
-def command_named(name: bytes) -> Command | None:
-    """Look up a command by name, ignoring case."""
-    return _by_bytes.get(name) or _by_bytes.get(name.lower())
+def command_named(name: bytes, state_format: int = STATE_FORMAT) -> Command | None:
+    """Look up a command by name, ignoring case. Before format 6, its commands are as unknown as to older replicas."""
+    known = _by_bytes if state_format >= features.REDIS_7_4 else _before_7_4
+    return known.get(name) or known.get(name.lower())
 
 
 def _command(call: Call, arguments: list[bytes]) -> bytes:
@@ -152,3 +155,6 @@ _groups = {command.name: group for group, family in _FAMILIES.items() for comman
 _by_bytes: dict[bytes, Command] = {
     spelling.encode(): command for name, command in COMMANDS.items() for spelling in (name, name.upper())
 }
+_before_7_4 = {name: command for name, command in _by_bytes.items() if command.state_format < features.REDIS_7_4}
+SINCE_7_4 = frozenset(name.lower() for name in _by_bytes.keys() - _before_7_4.keys())
+"""The names of the commands that need state format 6."""

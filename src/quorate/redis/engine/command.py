@@ -30,8 +30,8 @@ if TYPE_CHECKING:
 class Interpreter(Protocol):
     """Finds and runs commands, for scripts."""
 
-    def find(self, name: bytes) -> Command | None:
-        """Return the command called *name*, or None if it is unknown."""
+    def find(self, name: bytes, state_format: int) -> Command | None:
+        """Return the command called *name*, or None if it is unknown in *state_format*."""
 
     def check(self, call: Call, command: Command, arguments: list[bytes]) -> None:
         """Raise CommandError unless the client may run the command."""

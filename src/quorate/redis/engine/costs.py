@@ -33,6 +33,8 @@ from quorate.redis.engine.work import A_NEW_BYTE, AN_ADDITION
 _A_GROUP: Final = 50
 _A_PENDING: Final = 4
 """Number of elements that a consumer group and a pending entry each count as, when a stream's cost is computed."""
+_A_DEADLINE: Final = 12_000
+"""Work of setting a deadline, and of removing the expired data that this obliges to."""
 _A_BYTE_OF_A_PAYLOAD: Final = 14
 """Work per byte of a DUMP payload, mostly for the checksum. The default budget still covers DUMP of the longest
 string."""
@@ -335,6 +337,9 @@ COSTS: Final[dict[str, Cost]] = {
     **_rows("rpoplpush rpush rpushx sadd scard sismember smismember smove srem zcard zmscore zscore", Cost()),
     **_rows("eval eval_ro evalsha evalsha_ro fcall fcall_ro", Cost()),
     **_rows("del unlink exists touch msetnx", Cost(_looks)),
+    **_rows("delex delifeq", Cost()),
+    "msetex": Cost(_both(_flat(0, _A_DEADLINE // 2), _looks)),
+    "hgetdel": Cost(_flat(5000, 2000), _LINE),
     **_rows("lpop rpop smembers sscan", Cost(a_line=_LINE)),
     **_rows("publish spublish", Cost(_flat(5000))),
     "append": Cost(_rewritten(lambda _: 0)),

@@ -55,7 +55,7 @@ _NAMES: Final = {
     **dict.fromkeys(("getset", "mset", "msetnx", "set", "setnx", "setex", "psetex", "bitop"), "set"),
     **dict.fromkeys(("incr", "decr", "decrby"), "incrby"),
     **dict.fromkeys(("hmset", "hsetnx"), "hset"),
-    **dict.fromkeys(("unlink", "getdel"), "del"),
+    **dict.fromkeys(("unlink", "getdel", "delex", "delifeq"), "del"),
     **dict.fromkeys(("expireat", "pexpire", "pexpireat"), "expire"),
     **dict.fromkeys(("georadius", "georadiusbymember"), "georadiusstore"),
     "bitfield": "setbit",
@@ -64,6 +64,7 @@ _NAMES: Final = {
     "bzpopmax": "zpopmax",
     "bzpopmin": "zpopmin",
     "geoadd": "zadd",
+    "hgetdel": "hdel",
     "lpushx": "lpush",
     "pfmerge": "pfadd",
     "rpushx": "rpush",
@@ -97,15 +98,28 @@ def _strings(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
     """Events of SET, SETEX and PSETEX: `set`, and `expire` if a TTL is given."""
     for change in changes:
         yield from _of(change, b"set")
-        if arguments[0].lower() != b"set" or any(option.upper() in _DEADLINES for option in arguments[3:]):
+        if arguments[0].lower() != b"set" or _gives_deadline(arguments[3:]):
             yield Event(b"expire", change.database, change.key)
 
 
+def _gives_deadline(options: list[bytes]) -> bool:
+    rest = map(bytes.upper, options)
+    for option in rest:
+        if option in _DEADLINES:
+            return True
+        if option == b"IFEQ":
+            next(rest)
+    return False
+
+
 def _several_strings(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
-    """Yield the keyspace events of MSET: one `set` for each occurrence of a key."""
+    """Yield the keyspace events of MSET and MSETEX: one `set` for each occurrence of a key, after `expire` if any."""
     left = {change.key: change for change in changes}
-    for key in arguments[1::2] if left else ():
-        yield from _of(left[key], b"set")
+    start, end = (2, 2 + 2 * int(arguments[1])) if arguments[0].lower() == b"msetex" else (1, len(arguments))
+    has_deadline = _gives_deadline(arguments[end:])
+    for key in arguments[start:end:2] if left else ():
+        *creation, setting = _of(left[key], b"set")
+        yield from (*creation, *[setting._replace(name=b"expire")] * has_deadline, setting)
         left[key] = left[key]._replace(existed=True)
 
 
@@ -165,7 +179,7 @@ def _xgroup(arguments: list[bytes], changes: list[Change]) -> Iterator[Event]:
 
 _SPECIAL: Final[dict[str, Callable[[list[bytes], list[Change]], Iterator[Event]]]] = {
     **dict.fromkeys(("set", "setex", "psetex"), _strings),
-    **dict.fromkeys(("mset", "msetnx"), _several_strings),
+    **dict.fromkeys(("mset", "msetex", "msetnx"), _several_strings),
     **dict.fromkeys(("move", "rename", "renamenx"), _moved),
     **dict.fromkeys(("blmove", "brpoplpush", "lmove", "rpoplpush"), _list_to_list),
     **dict.fromkeys(("blmpop", "bzmpop", "lmpop", "zmpop"), _first_with_elements),

@@ -91,21 +91,22 @@ def _replies(call: Call, commands: list[list[bytes]], may_be_large: bool) -> Ite
     oversized reply only for a read, or for a script in state format 2. *may_be_large* enables the argument length
     check.
     """
-    always = 0 if call.keyspace.clock.state_format < features.PIECES else LONGEST_NUMBER
+    state_format = call.keyspace.clock.state_format
+    always = 0 if state_format < features.PIECES else LONGEST_NUMBER
     for arguments in commands:
         try:
             if call.room <= 0:
                 raise ReplyTooLarge
             if may_be_large and max(map(len, arguments)) > call.longest_string:
-                is_old = call.keyspace.clock.state_format < features.CONFIGURABLE_STRING_LIMIT
+                is_old = state_format < features.CONFIGURABLE_STRING_LIMIT
                 raise CommandError(ARGUMENT_TOO_LARGE) if is_old else string_too_long(call.longest_string)
-            reply = _run_one(call, command_for(arguments), arguments)
+            reply = _run_one(call, command_for(arguments, state_format), arguments)
             call.room -= len(reply)
             if call.room < 0 and len(reply) > always:
-                is_harmless = call.keyspace.clock.state_format >= features.PIECES and is_query(arguments)
+                is_harmless = state_format >= features.PIECES and is_query(arguments, state_format)
                 raise ReplyTooLarge if is_harmless else CommandError(REPLY_HAS_NO_ROOM)
         except CommandError as error:
-            if isinstance(error, ReplyTooLarge) and call.keyspace.clock.state_format >= features.PIECES:
+            if isinstance(error, ReplyTooLarge) and state_format >= features.PIECES:
                 call.room = 0  # so a gateway can send this command and all after it once more (`pieces.Generous`)
             if isinstance(error, NoSpace):
                 call.refusal = error.text
@@ -167,9 +168,9 @@ class Interpreter:
         return self._sandboxes[state_format]
 
 
-def is_query(arguments: list[bytes]) -> bool:
+def is_query(arguments: list[bytes], state_format: int) -> bool:
     """Whether a command can be answered without being ordered."""
     try:
-        return command_for(arguments).is_query
+        return command_for(arguments, state_format).is_query
     except CommandError:
         return True  # the error is the answer, and it changes nothing

@@ -70,8 +70,8 @@ The remaining expired keys are invisible until they are removed.
 """
 
 EXPIRED_KEYS_A_COMMAND = 2
-"""Additional expired keys removed per command. A command sets at most one deadline, so the backlog shrinks at any write
-rate."""
+"""Additional expired keys removed per command. A command that sets several deadlines removes as many for each, so the
+backlog shrinks at any write rate."""
 
 EXPIRED_KEYS_A_LOOK = 1024
 """Additional expired keys removed by a command that visits all keys, such as DBSIZE.

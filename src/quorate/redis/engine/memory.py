@@ -39,6 +39,7 @@ GROWING: Final = frozenset(
         *("lpushx", "lset", "mset", "msetnx", "pfadd", "pfmerge", "psetex", "restore", "rpoplpush", "rpush", "rpushx"),
         *("sadd", "sdiffstore", "set", "setbit", "setex", "setnx", "setrange", "sinterstore", "sort", "sunionstore"),
         *("xadd", "xsetid", "zadd", "zdiffstore", "zincrby", "zinterstore", "zrangestore", "zunionstore"),
+        "msetex",
     }
 )
 """The commands that can increase memory use, and so are refused when `maxmemory` is reached."""

@@ -56,6 +56,8 @@ def keys_of(command: Command, arguments: list[bytes]) -> list[bytes]:
         return [arguments[1], *targets]
     if command.name in ("xread", "xreadgroup"):
         return _keys_behind_streams(arguments)
+    if command.name == "msetex":
+        return arguments[2 : 2 + 2 * max(parse_integer(arguments[1]) or 0, 0) : 2]
     if command.name in COUNTED_KEYS:
         place, others = COUNTED_KEYS[command.name]
         number = parse_integer(arguments[place]) or 0

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from itertools import repeat
 from typing import Self
 
 from quorate import features
@@ -13,6 +14,7 @@ from quorate.contract.budget import has_deterministic_access
 from quorate.contract.tracking import UNTRACKED, Tracker, has_own_state
 from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
+from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
 from quorate.redis.engine.catalogue import command_for, command_named
 from quorate.redis.engine.command import Call, Kind
@@ -266,7 +268,8 @@ class RedisService:
                 return None
             if isinstance(decoded, Question):
                 return self._answer(decoded, context.prefixes)
-            if isinstance(decoded, Transaction | Track | Waiting | Leave) or not all(map(is_query, commands)):
+            are_queries = all(map(is_query, commands, repeat(context.state_format)))
+            if isinstance(decoded, Transaction | Track | Waiting | Leave) or not are_queries:
                 return None
             call = self._call(decoded, context, 0, b"", self._limits)
             if call.is_counted:
@@ -284,7 +287,7 @@ class RedisService:
             return (self._keyspace.pieces.piece(client, part) or None) if isinstance(part, Fetch) else None
         return None
 
-    def only_reads(self, operation: bytes, state_format: int = 3) -> bool:
+    def only_reads(self, operation: bytes, state_format: int = STATE_FORMAT) -> bool:
         """Whether the operation is read-only, even if it needs ordering."""
         if self.compiled is not None and self.compiled.only_reads(operation):
             return True
@@ -301,7 +304,8 @@ class RedisService:
         if isinstance(decoded, Waiting | Leave) and state_format >= features.WAITING_IS_A_WRITE:
             return False  # they change who is served first
         self._looked_at = operation, decoded, commands
-        return all(map(is_query, commands)) or not any(map(_may_write, commands))
+        formats = repeat(state_format)
+        return all(map(is_query, commands, formats)) or not any(map(_may_write, commands, formats))
 
     def methods_of(self, operation: bytes) -> list[str]:
         """Name scripts, so that a key whose scripts are dropped keeps its other commands."""
@@ -424,20 +428,20 @@ class RedisService:
                 return call.dialect.null_array
         watcher = self._keyspace.clock.watcher
         if watcher is not None:
-            watcher.begin_transaction(_names_of(commands))
+            watcher.begin_transaction(_names_of(commands, self._keyspace.clock.state_format))
         return b"*%d\r\n" % len(commands) + run_transaction(call, commands, len(operation.commands) > LONGEST_STRING)
 
 
-def _names_of(commands: list[list[bytes]]) -> Iterator[str]:
+def _names_of(commands: list[list[bytes]], state_format: int) -> Iterator[str]:
     """Yield the name of each command in *commands*, skipping invalid ones."""
     for arguments in commands:
         with suppress(CommandError):
-            yield command_for(arguments).name
+            yield command_for(arguments, state_format).name
 
 
-def _may_write(arguments: list[bytes]) -> bool:
+def _may_write(arguments: list[bytes], state_format: int) -> bool:
     try:
-        return Kind.WRITE in command_for(arguments).kind
+        return Kind.WRITE in command_for(arguments, state_format).kind
     except CommandError:
         return False
 

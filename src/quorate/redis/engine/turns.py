@@ -20,7 +20,7 @@ _MOVING: Final = frozenset({"blmove", "brpoplpush"})
 
 def take_in_turn(call: Call, waiting: Waiting, arguments: list[bytes], run: Callable[[], bytes]) -> bytes:
     """Execute a blocking command with *run* if it is the client's turn, or else reply null. Updates the wait queues."""
-    command = command_for(arguments)
+    command = command_for(arguments, call.keyspace.clock.state_format)
     check_command(command, arguments, call.prefixes)
     keys = list(dict.fromkeys(keys_of(command, arguments)[: 1 if command.name in _MOVING else None]))
     lines, database = call.keyspace.lines, call.database.number

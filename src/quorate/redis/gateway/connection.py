@@ -400,6 +400,8 @@ class Connection:
         error = replies.error(command.refusal) if command.refusal else check_form(command, is_shipped_now)
         if error is None and not self.session.is_authenticated and command.name not in BEFORE_AUTH:
             error = NOT_AUTHENTICATED
+        if error is None and command.name in self._limits.too_new:
+            error = _TOO_OLD
         if error is None and self.session.user.rules is not None:
             error = self._roster.refusal(self.session, command.arguments())
         if error is None and queue is not None:

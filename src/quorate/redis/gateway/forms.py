@@ -36,7 +36,9 @@ COUNTING: Final = frozenset({b"info", b"latency"})
 _LEAVING_OTHERS_ALONE: Final = BLOCKING | {
     *(b"auth", b"discard", b"echo", b"exec", b"hello", b"multi", b"ping", b"quit", b"select", b"unwatch", b"watch"),
     *(b"command", b"client|getname", b"client|id", b"client|setinfo", b"client|setname"),
-    *(b"config|get", b"lastsave", b"pubsub", b"slowlog", b"wait", *COUNTING, *SUBSCRIBING, *UNSUBSCRIBING),
+    *(b"config|get", b"lastsave", b"pubsub", b"slowlog", b"wait", b"waitaof", *COUNTING),
+    *SUBSCRIBING,
+    *UNSUBSCRIBING,
 }
 """Gateway-handled commands that neither inspect nor affect other connections."""
 

@@ -41,6 +41,8 @@ class ScanLimits:
     arguments: int = 256 * 1024
     are_pieces_known: bool = False
     """Whether the cluster supports transferring large operations and replies in pieces."""
+    too_new: frozenset[bytes] = frozenset()
+    """The commands that the cluster's state format lacks. Replicas must call them unknown, so the gateway explains."""
 
     def allow(self, longest_string: int) -> None:
         """Set the size limits from the cluster's proto-max-bulk-len, and enable chunked transfer (state format 2)."""

@@ -15,6 +15,7 @@ from quorate.errors import ConfigurationError
 from quorate.gateways.ports import Invoker
 from quorate.gateways.traffic import Traffic
 from quorate.host import system
+from quorate.redis.engine.catalogue import SINCE_7_4
 from quorate.redis.engine.operation import Change
 from quorate.redis.gateway.client import Client
 from quorate.redis.gateway.express import Express, express_for
@@ -139,9 +140,7 @@ class RespServer:
         self.is_stopping = True
         if self._server is not None:
             self._server.close()
-        for express in filter(None, self._expresses.values()):
-            express.close()
-        self._expresses.clear()
+        self._close_express()
         self.pause.end()
         if self._sweep is not None:
             self._sweep.cancel()
@@ -168,6 +167,13 @@ class RespServer:
         if message_bytes != self.limits.message_bytes:
             self.limits = replace(self.limits, message_bytes=message_bytes)
             self._large.clear()
+
+    def follow_format(self, has_7_4: bool) -> None:
+        """Note whether the cluster's state format has the commands of Redis 7.4. That is assumed at first."""
+        too_new = frozenset() if has_7_4 else SINCE_7_4
+        if too_new != self.limits.scan.too_new:
+            self.limits.scan.too_new = too_new
+            self._close_express()  # it has a fixed list of commands
 
     def carrier_of(self, invoker: Invoker, operation: bytes, *, is_generous: bool) -> Invoker:
         """Return the invoker for *operation*: *invoker* itself, or a wrapper that transfers large data in chunks.
@@ -237,6 +243,11 @@ class RespServer:
     def _stop_express(self) -> None:
         for express in filter(None, self._expresses.values()):
             express.stop()
+
+    def _close_express(self) -> None:
+        for express in filter(None, self._expresses.values()):
+            express.close()
+        self._expresses.clear()
 
     def _count_express(self) -> None:
         for express in filter(None, self._expresses.values()):

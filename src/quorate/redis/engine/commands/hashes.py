@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from quorate import features
 from quorate.redis.engine.arguments import integer_argument, random_count_argument
 from quorate.redis.engine.command import Call, Command, Kind
 from quorate.redis.engine.commands.strings import add_long_double
@@ -13,7 +14,7 @@ from quorate.redis.engine.errors import (
     CommandError,
     wrong_arity,
 )
-from quorate.redis.engine.numbers import INTEGER_MAX, INTEGER_MIN, parse_long_double
+from quorate.redis.engine.numbers import INTEGER_MAX, INTEGER_MIN, parse_integer, parse_long_double
 from quorate.redis.engine.paged.large_records import LargeHash
 from quorate.redis.engine.reply import EMPTY_ARRAY, OK, ONE, ZERO, array, bulk, bulks, check_room, integer
 from quorate.redis.engine.values import Hash, between
@@ -105,14 +106,46 @@ def hstrlen(call: Call, arguments: list[bytes]) -> bytes:
 
 def hdel(call: Call, arguments: list[bytes]) -> bytes:
     """HDEL key field [field ...]"""
-    key = arguments[1]
+    return integer(_delete(call, arguments[1], arguments[2:]))
+
+
+def _delete(call: Call, key: bytes, names: list[bytes]) -> int:
     present = _read(call, key)
-    doomed = {field: None for field in arguments[2:] if field in present}
+    doomed = {field: None for field in names if field in present}
     if doomed and (fields := call.database.change(key, dict)) is not None:
         for field in doomed:
             del fields[field]
         call.database.delete_if_empty(key, fields)
-    return integer(len(doomed))
+    return len(doomed)
+
+
+def fields_argument(arguments: list[bytes]) -> list[bytes]:
+    """Parse `FIELDS numfields field [field ...]`, which follows the key and ends the command."""
+    if arguments[2].upper() != b"FIELDS":
+        raise CommandError("ERR Mandatory argument FIELDS is missing or not at the right position")
+    count = parse_integer(arguments[3]) or 0
+    if count < 1:
+        raise CommandError("ERR Number of fields must be a positive integer")
+    if count != len(arguments) - 4:
+        raise CommandError("ERR The `numfields` parameter must match the number of arguments")
+    return arguments[4:]
+
+
+def values_before_change(call: Call, fields: Hash, names: list[bytes], are_removed: bool) -> bytes:
+    """Return the reply of a command that reads fields and then changes them. A removed one is shown only once."""
+    left = {name: fields.get(name) for name in names}
+    values = (left.pop(name, None) if are_removed else left[name] for name in names)
+    reply = array(call.dialect.null if value is None else bulk(value) for value in values)
+    call.check_room(reply)
+    return reply
+
+
+def hgetdel(call: Call, arguments: list[bytes]) -> bytes:
+    """HGETDEL key FIELDS numfields field [field ...]"""
+    fields, names = _read(call, arguments[1]), fields_argument(arguments)
+    reply = values_before_change(call, fields, names, are_removed=True)
+    _delete(call, arguments[1], names)
+    return reply
 
 
 def hincrby(call: Call, arguments: list[bytes]) -> bytes:
@@ -170,6 +203,7 @@ COMMANDS: list[Command] = [
     Command("hexists", hexists, 3, Kind.READ),
     Command("hget", hget, 3, Kind.READ),
     Command("hgetall", hgetall, 2, Kind.READ),
+    Command("hgetdel", hgetdel, -5, Kind.WRITE, state_format=features.REDIS_7_4),
     Command("hincrby", hincrby, 4, Kind.WRITE),
     Command("hincrbyfloat", hincrbyfloat, 4, Kind.WRITE),
     Command("hkeys", hkeys, 2, Kind.READ),

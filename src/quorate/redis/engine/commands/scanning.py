@@ -42,6 +42,7 @@ class _Options(NamedTuple):
     wanted: int = _DEFAULT_COUNT
     matches: Matcher | None = None
     type_name: bytes | None = None
+    has_values: bool = True
 
     def selected(self, names: list[bytes]) -> list[bytes]:
         """Return the *names* that match the MATCH pattern, or all if there is none."""
@@ -58,10 +59,17 @@ def _cursor_argument(text: bytes) -> int:
     return cursor & _LARGEST_CURSOR
 
 
-def _options(call: Call, cursor: int, arguments: list[bytes], allow_type: bool = False) -> _Options:
-    options = _Options(cursor)
-    for name, value in zip(arguments[::2], [*arguments[1::2], None], strict=False):
-        match name.upper(), value:
+def _options(call: Call, cursor: int, arguments: list[bytes], extra: bytes = b"") -> _Options:
+    """Parse the options of a scan. *extra* is the one that only this command has."""
+    options, rest = _Options(cursor), iter(arguments)
+    for name in map(bytes.upper, rest):
+        if name == b"NOVALUES" and call.keyspace.clock.state_format >= features.REDIS_7_4:
+            if name != extra:
+                raise CommandError("ERR NOVALUES option can only be used in HSCAN")
+            options = options._replace(has_values=False)
+            continue
+        value = next(rest, None)
+        match name, value:
             case b"COUNT", bytes():
                 count = integer_argument(value)
                 if count < 1:
@@ -69,7 +77,7 @@ def _options(call: Call, cursor: int, arguments: list[bytes], allow_type: bool =
                 options = options._replace(wanted=min(count, LONGEST_SCAN_COUNT))
             case b"MATCH", bytes():
                 options = options._replace(matches=None if value == b"*" else paid_matcher(value, call.work))
-            case b"TYPE", bytes() if allow_type:
+            case b"TYPE", bytes() if name == extra:
                 options = options._replace(type_name=value.lower())
             case _:
                 raise CommandError(SYNTAX)
@@ -92,7 +100,7 @@ def keys(call: Call, arguments: list[bytes]) -> bytes:
 
 def scan(call: Call, arguments: list[bytes]) -> bytes:
     """SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]"""
-    options = _options(call, _cursor_argument(arguments[1]), arguments[2:], allow_type=True)
+    options = _options(call, _cursor_argument(arguments[1]), arguments[2:], b"TYPE")
     database = call.database
     database.settle()
     cursor, found = database.table.scan(options.cursor, options.wanted)
@@ -137,10 +145,10 @@ def hscan(call: Call, arguments: list[bytes]) -> bytes:
     value = call.database.read(arguments[1], dict)
     if value is None:
         return _step(0, [])
-    options = _options(call, cursor, arguments[3:])
+    options = _options(call, cursor, arguments[3:], b"NOVALUES")
     start, stop = _backward(len(value), _wanted(call, len(value), options, _STEPS_OF_A_HASH), options)
-    fields = between(value, start, stop)
-    return _step(start, [part for field in options.selected(fields) for part in (field, value[field])])
+    fields = options.selected(between(value, start, stop))
+    return _step(start, [part for field in fields for part in (field, value[field])] if options.has_values else fields)
 
 
 def sscan(call: Call, arguments: list[bytes]) -> bytes:

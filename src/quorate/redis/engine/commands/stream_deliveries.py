@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
+from quorate import features
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, ONE_KEY, Call, Command, Kind
 from quorate.redis.engine.commands.stream_groups import change_stream, counter, find_group, now_of, see_consumer
@@ -58,11 +59,11 @@ def xreadgroup(call: Call, arguments: list[bytes]) -> bytes:
             raise CommandError(
                 b"NOGROUP No such key '%b' or consumer group '%b' in XREADGROUP with GROUP option" % (key, name)
             )
-        if text == b"$":
+        if text == b"$" or (text == b"+" and call.keyspace.clock.state_format >= features.REDIS_7_4):
             raise CommandError(
-                "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this "
-                "consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return "
-                "an empty result set."
+                b"ERR The %b ID is meaningless in the context of XREADGROUP: you want to read the history of this "
+                b"consumer by specifying a proper ID, or use the > ID to get new messages. The %b ID would just return "
+                b"an empty result set." % (text, text)
             )
         plan.ask(key, stream, None if text == b">" else id_argument(text))
     reply = streams_reply(call, plan.replies)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
+from quorate import features
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, ONE_KEY, Call, Command, Handler, Kind
 from quorate.redis.engine.errors import NO_SUCH_KEY, SYNTAX, CommandError, wrong_arity
@@ -347,7 +348,10 @@ def xread(call: Call, arguments: list[bytes]) -> bytes:
             raise CommandError(
                 "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option."
             )
-        known = (ZERO if stream is None else stream.last) if text == b"$" else id_argument(text)
+        if text == b"+" and call.keyspace.clock.state_format >= features.REDIS_7_4:  # only the last entry
+            known = stream.ids[-2] if stream is not None and len(stream.ids) > 1 else ZERO
+        else:
+            known = (ZERO if stream is None else stream.last) if text == b"$" else id_argument(text)
         if stream is not None and stream.ids and stream.ids[-1] > known:
             found.append((key, stream, known))
     replies, size = [], 0

@@ -6,7 +6,7 @@ from fractions import Fraction
 
 from quorate import features
 from quorate.redis.engine.arguments import integer_argument, substring_of
-from quorate.redis.engine.command import ALL_KEYS, Call, Command, Handler, Keys, Kind
+from quorate.redis.engine.command import ALL_KEYS, NO_KEYS, Call, Command, Handler, Keys, Kind
 from quorate.redis.engine.commands.expiration import (
     DEADLINE_OPTIONS,
     MILLISECONDS,
@@ -24,10 +24,12 @@ from quorate.redis.engine.errors import (
     ReplyTooLarge,
     wrong_arity,
 )
+from quorate.redis.engine.limits import EXPIRED_KEYS_A_COMMAND
 from quorate.redis.engine.numbers import (
     INTEGER_MAX,
     INTEGER_MIN,
     format_long_double,
+    parse_integer,
     parse_long_double,
     round_long_double,
 )
@@ -61,7 +63,8 @@ def set_(call: Call, arguments: list[bytes]) -> bytes:
         call.database.put(arguments[1], arguments[2])
         return OK
     _, key, value, *rest = arguments
-    options = _options(rest, {b"NX", b"XX", b"GET", b"KEEPTTL"})
+    is_old = call.keyspace.clock.state_format < features.REDIS_7_4
+    options = _options(rest, _OLD_OPTIONS_OF_SET if is_old else _OPTIONS_OF_SET)
     deadline = _deadline_of(call, options, "set")
     if b"GET" in options:
         reply = refusal = _get_before_change(call, arguments)
@@ -70,6 +73,8 @@ def set_(call: Call, arguments: list[bytes]) -> bytes:
     is_present = call.database.find(key) is not None
     if (b"NX" in options and is_present) or (b"XX" in options and not is_present):
         return refusal
+    if b"IFEQ" in options and not _is_equal(call.database.read_text(key), options[b"IFEQ"]):
+        return refusal
     if b"KEEPTTL" in options:
         call.database.replace(key, value)
     else:
@@ -77,22 +82,28 @@ def set_(call: Call, arguments: list[bytes]) -> bytes:
     return reply
 
 
-_EXCLUSIVE = [{b"NX", b"XX"}, {*DEADLINE_OPTIONS, b"KEEPTTL", b"PERSIST"}]
+def _is_equal(value: Text | None, expected: bytes) -> bool:
+    return value is not None and len(value) == len(expected) and value[:] == expected
+
+
+_OLD_OPTIONS_OF_SET = {b"NX", b"XX", b"GET", b"KEEPTTL"}
+_OPTIONS_OF_SET = {*_OLD_OPTIONS_OF_SET, b"IFEQ"}
+_EXCLUSIVE = [{b"NX", b"XX", b"IFEQ"}, {*DEADLINE_OPTIONS, b"KEEPTTL", b"PERSIST"}]
 
 
 def _options(arguments: list[bytes], allowed: set[bytes]) -> dict[bytes, bytes]:
-    """Parse the options of SET or GETEX. Expiry options map to their argument, and flags to empty bytes."""
+    """Parse the options of SET, MSETEX or GETEX. Each maps to its argument, or to empty bytes if it has none."""
     options: dict[bytes, bytes] = {}
     rest = iter(arguments)
     for argument in rest:
         name = argument.upper()
         takes_time = name in DEADLINE_OPTIONS
-        time = next(rest, None) if takes_time else b""
-        if (name not in allowed and not takes_time) or time is None:
+        value = next(rest, None) if takes_time or name == b"IFEQ" else b""
+        if (name not in allowed and not takes_time) or value is None:
             raise CommandError(SYNTAX)
         if options and any(name in group and not (options.keys() & group) <= {name} for group in _EXCLUSIVE):
             raise CommandError(SYNTAX)
-        options[name] = time
+        options[name] = value
     return options
 
 
@@ -132,6 +143,27 @@ def getdel(call: Call, arguments: list[bytes]) -> bytes:
     reply = _get_before_change(call, arguments)
     call.database.delete(arguments[1])
     return reply
+
+
+def delex(call: Call, arguments: list[bytes]) -> bytes:
+    """DELEX key [IFEQ value]"""
+    if len(arguments) not in (2, 4):
+        raise wrong_arity("delex")
+    _, key, *condition = arguments
+    entry = call.database.find(key)
+    if entry is None:
+        return ZERO
+    if condition and not isinstance(entry.value, Text):
+        raise CommandError("ERR Key should be of string type if conditions are specified")
+    if condition and condition[0].upper() != b"IFEQ":
+        raise CommandError("ERR Invalid condition. Use IFEQ")
+    return integer((not condition or _is_equal(entry.value, condition[1])) and call.database.delete(key))
+
+
+def delifeq(call: Call, arguments: list[bytes]) -> bytes:
+    """DELIFEQ key value"""
+    _, key, expected = arguments
+    return integer(_is_equal(call.database.read_text(key), expected) and call.database.delete(key))
 
 
 def setnx(call: Call, arguments: list[bytes]) -> bytes:
@@ -178,6 +210,26 @@ def msetnx(call: Call, arguments: list[bytes]) -> bytes:
     if any(call.database.find(key) is not None for key in arguments[1::2]):
         return ZERO
     mset(call, arguments)
+    return ONE
+
+
+def msetex(call: Call, arguments: list[bytes]) -> bytes:
+    """MSETEX numkeys key value [key value ...] [NX | XX] [EX seconds | PX ms | EXAT time | PXAT time | KEEPTTL]"""
+    count = parse_integer(arguments[1]) or 0
+    if not 0 < count < 1 << 31:
+        raise CommandError("ERR invalid numkeys value")
+    end, database = 2 + 2 * count, call.database
+    if end > len(arguments):
+        raise CommandError("ERR wrong number of key-value pairs")
+    options = _options(arguments[end:], {b"NX", b"XX", b"KEEPTTL"})
+    deadline = _deadline_of(call, options, "msetex")
+    are_present = [database.find(key) is not None for key in dict.fromkeys(arguments[2:end:2])]
+    if (b"NX" in options and any(are_present)) or (b"XX" in options and not all(are_present)):
+        return ZERO
+    if deadline:
+        call.keyspace.purge(EXPIRED_KEYS_A_COMMAND * count)
+    for key, value in zip(arguments[2:end:2], arguments[3:end:2], strict=True):
+        database.put(key, value, database.deadlines.get(key, 0) if b"KEEPTTL" in options else deadline)
     return ONE
 
 
@@ -283,6 +335,8 @@ COMMANDS: list[Command] = [
     Command("append", append, 3, Kind.WRITE),
     Command("decr", decr, 2, Kind.WRITE),
     Command("decrby", decrby, 3, Kind.WRITE),
+    Command("delex", delex, -2, Kind.WRITE, state_format=features.REDIS_7_4),
+    Command("delifeq", delifeq, 3, Kind.WRITE, state_format=features.REDIS_7_4),
     Command("get", get, 2, Kind.READ),
     Command("getdel", getdel, 2, Kind.WRITE),
     Command("getex", getex, -2, Kind.WRITE),
@@ -293,6 +347,7 @@ COMMANDS: list[Command] = [
     Command("incrbyfloat", incrbyfloat, 3, Kind.WRITE),
     Command("mget", mget, -2, Kind.READ, ALL_KEYS),
     Command("mset", mset, -3, Kind.WRITE, _PAIRS),
+    Command("msetex", msetex, -4, Kind.WRITE, NO_KEYS, features.REDIS_7_4),
     Command("msetnx", msetnx, -3, Kind.WRITE, _PAIRS),
     Command("psetex", _set_with_deadline("psetex", MILLISECONDS), 4, Kind.WRITE),
     Command("set", set_, -3, Kind.WRITE),

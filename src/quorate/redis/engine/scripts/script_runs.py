@@ -154,7 +154,7 @@ class _CallContext:
 
     def is_allowed(self, words: list[bytes]) -> bool | None:
         """Whether the client may run a command, or None if the command is unknown."""
-        command = self._call.interpreter.find(words[0])
+        command = self._call.interpreter.find(words[0], self._call.keyspace.clock.state_format)
         if command is None:
             return None
         try:
@@ -173,7 +173,7 @@ class _CallContext:
 
     def _find(self, words: list[bytes]) -> tuple[Command, bool]:
         """Look up a script's command, and return (command, whether it writes). Raises CommandError if forbidden."""
-        command = self._call.interpreter.find(words[0])
+        command = self._call.interpreter.find(words[0], self._call.keyspace.clock.state_format)
         if command is None:
             raise CommandError("ERR Unknown Redis command called from script")
         if len(words) != command.arity and not command.accepts(len(words)):

@@ -1,7 +1,7 @@
 """Redis command metadata: flags, ACL categories and key positions.
 
-`commands.txt` has a line for each command and subcommand of redis-server 7.0.15, as reported by its COMMAND: name,
-arity, key positions, flags, categories, key specifications, tips.
+`commands.txt` has a line for each command and subcommand of redis-server 7.0.15, and for the newer ones that Quorate
+has, as COMMAND reports them: name, arity, key positions, flags, categories, key specifications, tips.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ class CommandFacts(NamedTuple):
 
 @cache
 def facts_of_redis() -> dict[str, CommandFacts]:
-    """All commands and subcommands of redis-server 7.0.15 by name."""
+    """All commands and subcommands of `commands.txt` by name."""
     text = Path(__file__).with_name("commands.txt").read_text(encoding="ascii")
     return {facts.name: facts for facts in map(_read, text.splitlines())}
 
@@ -101,7 +101,7 @@ _OF_GATEWAYS: Final = (
     *("exec", "failover", "hello", "info", "lastsave", "latency", "lolwut", "migrate", "module", "monitor", "multi"),
     *("psubscribe", "psync", "pubsub", "punsubscribe", "quit", "readonly", "readwrite", "replconf", "replicaof"),
     *("reset", "save", "select", "shutdown", "slaveof", "slowlog", "ssubscribe", "subscribe", "sunsubscribe", "sync"),
-    *("unsubscribe", "unwatch", "wait", "watch"),
+    *("unsubscribe", "unwatch", "wait", "waitaof", "watch"),
 )
 """Commands that a gateway answers, alone or with the replicas."""
 KNOWN: Final = frozenset({*_OF_GATEWAYS, *COMMANDS})

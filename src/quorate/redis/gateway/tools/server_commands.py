@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from quorate.redis.engine.arguments import integer_argument, positive_argument, range_argument
 from quorate.redis.engine.command import subcommand_of
-from quorate.redis.engine.errors import NOT_AN_INTEGER, CommandError, no_permission_for
-from quorate.redis.engine.numbers import parse_integer
+from quorate.redis.engine.errors import CommandError, no_permission_for
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.session import Session
@@ -76,14 +76,25 @@ def _wait(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
 
     The reply is the quorum size minus one, because Redis does not count the master.
     """
-    if parse_integer(arguments[1]) is None:
-        raise CommandError(NOT_AN_INTEGER)
-    timeout = parse_integer(arguments[2])
-    if timeout is None:
-        raise CommandError("ERR timeout is not an integer or out of range")
-    if timeout < 0:
-        raise CommandError("ERR timeout is negative")
+    integer_argument(arguments[1])
+    _check_timeout(arguments[2])
     return replies.integer(roster.cluster.quorum - 1)
+
+
+def _waitaof(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
+    """WAITAOF numlocal numreplicas timeout: like WAIT, but a replica counts only if it syncs before it replies."""
+    wants_local = range_argument(arguments[1], 0, 1)
+    positive_argument(arguments[2])
+    _check_timeout(arguments[3])
+    synced = roster.cluster.quorum if roster.cluster.durability == "sync" else 0
+    if wants_local and not synced:
+        raise CommandError('ERR WAITAOF cannot be used when numlocal is set but durability is not "sync".')
+    return replies.array([replies.integer(min(synced, 1)), replies.integer(max(synced - 1, 0))])
+
+
+def _check_timeout(text: bytes) -> None:
+    if integer_argument(text, "ERR timeout is not an integer or out of range") < 0:
+        raise CommandError("ERR timeout is negative")
 
 
 def _slowlog(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
@@ -165,5 +176,6 @@ SERVER_COMMANDS: Final = {
     b"slaveof": ServerCommand(3, _replicaof, True),
     b"slowlog": ServerCommand(-2, _slowlog, True),
     b"wait": ServerCommand(3, _wait),
+    b"waitaof": ServerCommand(4, _waitaof),
     **dict.fromkeys(_REFUSED, ServerCommand(-1, _refuse, True)),
 }

@@ -1,0 +1,54 @@
+"""The gateway's part in what Redis has gained since 7.0."""
+
+from __future__ import annotations
+
+import pytest
+import redis
+
+from quorate.redis.engine.catalogue import SINCE_7_4
+from quorate.redis.gateway import ClusterFacts
+from quorate.redis.gateway.express import PLAIN_ANSWERS
+from support.redis.replies import parsed_reply
+from support.redis.subjects import command
+
+
+def test_before_the_upgrade_a_new_command_says_what_to_do(start_gateway):
+    with start_gateway() as gateway, redis.Redis(port=gateway.port, single_connection_client=True) as client:
+        for has_7_4 in (False, True, False):
+            for _ in range(2 * PLAIN_ANSWERS):  # the native fast path takes over
+                client.set("lock", "mine")
+            gateway.call(lambda has_7_4=has_7_4: gateway.server.follow_format(has_7_4))
+            if has_7_4:
+                assert client.execute_command("DELIFEQ", "lock", "mine") == 1
+                continue
+            for name in SINCE_7_4 - {b"delifeq"}:
+                with pytest.raises(redis.ResponseError, match="quorate upgrade"):
+                    client.execute_command(name, "lock", *["1"] * 4)
+            for is_transaction in (False, True):
+                pipeline = client.pipeline(is_transaction).set("other", "x" * 600).execute_command("DELIFEQ", "lock", 1)
+                with pytest.raises(redis.ResponseError, match="quorate upgrade"):
+                    pipeline.execute()
+
+
+@pytest.mark.parametrize(("durability", "expected"), [("sync", [1, 2]), ("async", [0, 0]), ("memory", [0, 0])])
+def test_waitaof_counts_the_replicas_that_sync(start_gateway, talk, durability, expected):
+    with start_gateway() as gateway:
+        gateway.call(lambda: gateway.server.follow(ClusterFacts(4, 1, 3, durability), 1 << 20))
+        assert parsed_reply(talk(gateway.port, b"WAITAOF 0 2 0\r\n")) == expected
+        assert talk(gateway.port, b"WAITAOF 1 0 0\r\n").startswith(b"*2" if expected[0] else b"-ERR WAITAOF cannot")
+
+
+def test_waitaof_reads_its_arguments_as_redis_does(gateway, talk, newer_server):
+    oracle = newer_server()
+    for line in ("0 0 0", "2 0 0", "x 0 0", "0 -1 0", "0 x 0", "0 0 -1", "0 0 x", "0 0"):
+        assert talk(gateway.port, command("WAITAOF", *line.split())) == oracle.ask("WAITAOF", *line.split())
+
+
+def test_new_commands_are_described_as_redis_does(gateway, talk, newer_server):
+    oracle = newer_server()
+    for name in {*SINCE_7_4, b"waitaof"} - {b"delifeq"}:
+        words = ("COMMAND", "INFO", name)
+        [ours], [theirs] = parsed_reply(talk(gateway.port, command(*words))), parsed_reply(oracle.ask(*words))
+        assert ours[:8] == theirs[:8]
+    words = ("COMMAND", "GETKEYSANDFLAGS", "MSETEX", 2, "a", 1, "b", 2, "EX", 3)
+    assert talk(gateway.port, command(*words)) == oracle.ask(*words)
