@@ -16,7 +16,7 @@ import os
 import sys
 from typing import Final
 
-INTERFACE: Final = 75
+INTERFACE: Final = 76
 """Interface version that the extension must match."""
 
 

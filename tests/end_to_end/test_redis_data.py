@@ -12,6 +12,9 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
+from support.redis.contents import UNSUPPORTED
+from support.redis.migration import IN_2050
+
 pytestmark = pytest.mark.processes
 
 
@@ -36,18 +39,21 @@ def test_data_move_out_and_in(shared_cluster: Any, helpers: Any, tmp_path: Path)
 
 
 def test_what_cannot_be_kept_is_named_and_may_be_skipped(shared_cluster: Any, helpers: Any) -> None:
-    file = Path(__file__).parents[1] / "redis" / "rdb" / "valkey-9.1.rdb"
+    file = Path(__file__).parents[1] / "redis" / "rdb" / "redis-8.8.rdb"
     command = ("redis", "import", str(file), str(shared_cluster.directory), "--replace")
     client = redis.Redis(port=shared_cluster.redis_port)
     size = client.dbsize()
 
     refused = helpers.quorate(*command)
     assert (refused.returncode, client.dbsize()) == (1, size)
-    assert all(part in refused.stderr for part in ("\n  the key 'expiring'", "'long-expiring'", "--skip-unsupported"))
+    assert all(part in refused.stderr for part in ("\n  the key 'released'", "'vectors'", "--skip-unsupported"))
     imported = helpers.quorate(*command, "--skip-unsupported", "--json")
     assert imported.returncode == 0, imported.stderr
-    assert {each["key"] for each in json.loads(imported.stdout)["skipped_items"]} == {"expiring", "long-expiring"}
-    assert (client.pfcount("visitors"), client.exists("expiring")) == (3, 0)
+    assert {each["key"] for each in json.loads(imported.stdout)["skipped_items"]} == {
+        *map(bytes.decode, UNSUPPORTED["redis"])
+    }
+    assert (client.pfcount("visitors"), client.exists("released")) == (3, 0)
+    assert client.hpexpiretime("expiring", "a", "b") == [-1, IN_2050]
 
 
 def test_nothing_is_copied_from_a_truncated_file(shared_cluster: Any, helpers: Any, tmp_path: Path) -> None:

@@ -30,6 +30,8 @@ pub struct Database<'py> {
     deadlines: Bound<'py, PyDict>,
     /// The keys that hold large values: `splitting.LargeKeys.values`.
     large: Bound<'py, PyDict>,
+    /// The hashes with fields that expire, which only Python may look at: `fields.ExpiringHashes.deadlines`.
+    expiring: Bound<'py, PyDict>,
     python: Bound<'py, PyAny>,
     pub moment: Moment,
     /// None: there is no `maxmemory`, and nothing is counted.
@@ -41,10 +43,11 @@ impl<'py> Database<'py> {
         table: &Bound<'py, Table>,
         deadlines: Bound<'py, PyDict>,
         large: Bound<'py, PyDict>,
+        expiring: Bound<'py, PyDict>,
         python: Bound<'py, PyAny>,
         moment: Moment,
     ) -> PyResult<Self> {
-        Ok(Database { table: table.try_borrow_mut()?, deadlines, large, python, moment, memory: None })
+        Ok(Database { table: table.try_borrow_mut()?, deadlines, large, expiring, python, moment, memory: None })
     }
 
     /// The string that a key holds, with its version and deadline. None: there is no such key.
@@ -71,6 +74,7 @@ impl<'py> Database<'py> {
         let deadline = match item.value() {
             Value::Written(written) => unless_long(StringEntry::read(written).ok_or(Stop::Unusual)?)?.deadline,
             Value::Object(object) => {
+                self.check_fields(key)?;
                 let py = self.python.py();
                 let entry = object.value.bind(py);
                 let value = entry.getattr(intern!(py, "value"))?;
@@ -109,6 +113,7 @@ impl<'py> Database<'py> {
         let py = self.python.py();
         let Some(item) = self.table.find(key) else { return Ok(None) };
         let Value::Object(object) = item.value() else { return Err(Stop::Unusual) };
+        self.check_fields(key)?;
         let entry = object.value.bind(py);
         self.moment.check(entry.getattr(intern!(py, "deadline"))?.extract()?)?;
         let value = entry.getattr(intern!(py, "value"))?;
@@ -163,6 +168,14 @@ impl<'py> Database<'py> {
         }
         let growth = size - self.size_of(key).expect("the keys were checked before the command");
         self.memory.as_mut().map_or(Ok(()), |memory| memory.add(&self.python, growth))
+    }
+
+    /// Stops if the key holds a hash with fields that expire.
+    fn check_fields(&self, key: &[u8]) -> Result<(), Stop> {
+        if !self.expiring.is_empty() && self.expiring.contains(PyBytes::new(self.python.py(), key))? {
+            return Err(Stop::Unusual);
+        }
+        Ok(())
     }
 
     /// If the key holds a large value, that loses its pages.

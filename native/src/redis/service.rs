@@ -68,6 +68,7 @@ struct Known {
     table: Py<Table>,
     deadlines: Py<PyDict>,
     large: Py<PyDict>,
+    expiring: Py<PyDict>,
 }
 
 #[pymethods]
@@ -86,6 +87,7 @@ impl HotCommands {
                 table: database.getattr("table")?.cast_into()?.unbind(),
                 deadlines: database.getattr("deadlines")?.cast_into()?.unbind(),
                 large: database.getattr("large")?.getattr("values")?.cast_into()?.unbind(),
+                expiring: database.getattr("expiring")?.getattr("deadlines")?.cast_into()?.unbind(),
                 database: database.unbind(),
             })
         });
@@ -203,7 +205,10 @@ impl HotCommands {
     pub fn has_deadlines(&self, py: Python<'_>) -> bool {
         self.clock.bind(py).borrow().is_watching
             || !self.pieces.bind(py).borrow().is_empty()
-            || self.known.iter().any(|known| !known.deadlines.bind(py).is_empty())
+            || self
+                .known
+                .iter()
+                .any(|known| !known.deadlines.bind(py).is_empty() || !known.expiring.bind(py).is_empty())
     }
 
     fn try_to_begin(
@@ -279,7 +284,7 @@ impl HotCommands {
         let known = self.known.get(number).filter(is_it).or_else(|| self.known.iter().find(is_it));
         let known = known.expect("SWAPDB exchanges databases, and nobody adds any");
         let (deadlines, large) = (known.deadlines.bind(py).clone(), known.large.bind(py).clone());
-        Database::new(known.table.bind(py), deadlines, large, database, moment)
+        Database::new(known.table.bind(py), deadlines, large, known.expiring.bind(py).clone(), database, moment)
     }
 
     /// The replies to the first commands of a pipeline, and how many were executed.

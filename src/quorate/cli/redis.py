@@ -83,7 +83,7 @@ def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_
     password may also be in the environment, as REDISCLI_AUTH. DIRECTORY is the cluster's folder or a client's.
     Values, databases, expiry times, streams with their groups, and functions are kept.
 
-    Redis up to 8 and Valkey up to 9 are read. Keys that cannot be kept, such as hashes with fields that expire, are
+    Redis up to 8 and Valkey up to 9 are read. Keys that cannot be kept, such as the data of modules, are
     named before anything is copied. --skip-unsupported copies all others.
 
     Stop writing to the server before you begin. If the cluster has data already, --replace is needed: keys of the same
@@ -103,7 +103,7 @@ def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_
         path = Path(source)
         if origin is None and not path.is_file():
             raise ConfigurationError(f"{source} is neither a file nor an address such as redis://localhost:6379")
-        reading = Reading(source if origin is None else origin.name, origin or path)
+        reading = await Reading(source if origin is None else origin.name, origin or path).for_target(cluster)
         await _refuse_data(cluster, may_replace)
         if not may_skip:
             await _refuse_unsupported(reading, tracker)
@@ -119,7 +119,8 @@ def export(target: str, directory: Path, may_replace: bool, may_skip: bool, as_j
     """Copy all keys and functions to TARGET, and compare them. The source is the cluster in DIRECTORY.
 
     TARGET is a new RDB file, which redis-server 7.0 and later load, or the address of a running server, as `quorate
-    redis import` takes it. DIRECTORY is the cluster's folder or a client's.
+    redis import` takes it. Fields that expire need Redis 7.4, or a running Valkey 9. DIRECTORY is the cluster's folder
+    or a client's.
 
     Stop writing to the cluster before you begin. If the server has data already, or if the file exists, --replace is
     needed. In a server, keys of the same name are replaced, and all others stay.
@@ -143,7 +144,7 @@ def export(target: str, directory: Path, may_replace: bool, may_skip: bool, as_j
                 await write_file(reading, file, tracker.begin("copying"))
             return await compare_all(Reading(target, Path(target)), cluster, tracker.begin("comparing"))
         await _refuse_data(server, may_replace)
-        return await _write_and_compare(reading, server, tracker, may_skip)
+        return await _write_and_compare(await reading.for_target(server), server, tracker, may_skip)
 
     _run(directory, copy, as_json)
 

@@ -105,4 +105,4 @@ def test_payloads_of_newer_servers_need_format_3(
     payload = body + version.to_bytes(2, "little")
     payload += checksum(payload).to_bytes(8, "little")
     assert new_subject(state_format=2).ask("RESTORE", "key", 0, payload).startswith(before)
-    assert new_subject().ask("RESTORE", "key", 0, payload).startswith(now)
+    assert new_subject(state_format=3).ask("RESTORE", "key", 0, payload).startswith(now)

@@ -46,6 +46,13 @@ WRITES |= {
     "algebra": WRITES["sets"] + "|" + WRITES["sorted sets"],
     "pops": WRITES["lists"] + "|" + WRITES["sorted sets"],
 }
+WRITES["fields"] = (
+    WRITES["hashes"]
+    + """|HSETEX K PX NN FIELDS 3 W W W W W W | HSETEX K PX 100 FIELDS 4 W W W W W W W W | HPEXPIRE K NN FIELDS 2 W W
+    HPERSIST K FIELDS 3 W W W | HGETEX K PX N FIELDS 2 W W | HGETDEL K FIELDS 2 W W | HPTTL K FIELDS 3 W W W | HLEN K
+    HSETEX K KEEPTTL FIELDS 1 W N | HEXISTS K W | HSETNX K W N | HSTRLEN K W | HVALS K | SETNX K v | DBSIZE | KEYS *
+    HPEXPIRE K NN LT FIELDS 3 W W W | SCAN 0 COUNT 100 | SORT_RO list BY nosort GET *->w1 GET *->w2 | RPUSH list K"""
+)
 WRITES["sorting"] = "|".join(WRITES[each] for each in ("lists", "sets", "hashes", "strings"))
 IN_THE_ORDER_OF_A_HASH = {"HGETALL", "HKEYS", "HVALS", "HSCAN"}
 
@@ -131,7 +138,7 @@ class Unsplit(Replica):
 def comparable(words, reply):
     """A large hash has an order of its own."""
     name = words[0].upper().decode("latin-1")
-    if name == "HRANDFIELD" or (name == "DUMP" and reply.partition(b"\r\n")[2][:1] == b"\x04"):
+    if name == "HRANDFIELD" or (name == "DUMP" and reply.partition(b"\r\n")[2][:1] in (b"\x04", b"\x18")):
         return reply[:1]
     return sorted(reply.split(b"\r\n")) if name in IN_THE_ORDER_OF_A_HASH else reply
 
@@ -186,6 +193,41 @@ def play(random, family):
             assert steady.digest() == others[0].digest() == others[1].digest(), step
             assert not steady.has_stray_rows()
     assert len(steady.service._keyspace._pages.table) or family not in WRITES, "no value was ever split"
+
+
+@pytest.mark.usefixtures("small_pages")
+@pytest.mark.parametrize("is_watched", [False, True])
+@pytest.mark.parametrize("seeds", short_and_long(3, 40))
+def test_fields_expire_alike_everywhere_and_nobody_sees_the_backlog(seeds, is_watched, monkeypatch):
+    """The judge removes all that has expired before each command. The others rarely tick, and are disturbed."""
+    monkeypatch.setattr("quorate.redis.engine.service.EXPIRED_KEYS_A_STEP", 2)
+    for seed in range(seeds):
+        random = Random(seed)
+        judge, steady, *others = (Replica(new, 6) for new in (python_service, RedisService) * 2)
+        for each in (steady, *others) if is_watched else ():
+            each.ask("CONFIG", "SET", "notify-keyspace-events", "KEA", "maxmemory", "1gb")
+        for step in range(400):
+            words, pause, ticks = random_words(random, "fields"), random.choice((0, 5, 30)), random.random() < 0.1
+            for each in (judge, steady, *others):
+                each.time += 1000 * pause
+                while (each is judge or ticks) and each.time >= (each.service.next_deadline() or 1 << 62):
+                    each.service.tick(each.context())
+                    if each is not judge:
+                        break
+            if random.random() < 0.1:
+                ended = b"".join(command(*random_words(random, "fields")) for _ in range(6)) + TOO_MUCH
+                assert all(each.transact(ended).startswith(b"-EXECABORT") for each in others)
+                steady.transact(command("PING") * 6 + TOO_MUCH)
+            reply = steady.ask(*words)
+            expected = comparable(words, judge.ask(*words))
+            assert comparable(words, reply) == expected or words[0] == b"OBJECT", (seed, step, words)
+            assert [each.ask(*words) for each in others] == [reply, reply], (seed, step, words)
+            if random.random() < 0.12:
+                disturb(random, "fields", others, random.randrange(2))
+            assert len({each.service.next_deadline() for each in (steady, *others)}) == 1, (seed, step)
+            if step % 100 == 99:
+                assert steady.digest() == others[0].digest() == others[1].digest(), (seed, step)
+                assert not steady.has_stray_rows()
 
 
 def disturb(random, family, replicas, which):

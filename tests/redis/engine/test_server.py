@@ -51,7 +51,7 @@ def test_info_says_what_clients_wait_for(new_subject: Any) -> None:
     reply = subject.ask("INFO")
 
     assert reply.startswith(b"=")
-    for line in (b"redis_version:7.0.15", b"loading:0", b"role:master", b"db0:keys=2,expires=1,avg_ttl=0"):
+    for line in (b"redis_version:7.0.15", b"loading:0", b"role:master", b"db0:keys=2,expires=1,avg_ttl=0,subexpiry=0"):
         assert b"\r\n%b\r\n" % line in reply
     assert b"db0" not in subject.ask("INFO", "server")
 

@@ -416,7 +416,7 @@ def test_exchanged_databases_stay_exchanged(subject: Any) -> None:
     subject.service.revert()
     for each in (subject, other):
         assert each.ask("GET", "a", database=1) == b"$4\r\nzero\r\n"
-        assert b"db0:keys=1,expires=1,avg_ttl=0\r\ndb1:keys=1,expires=0" in each.ask("INFO", "keyspace")
+        assert b"db0:keys=1,expires=1,avg_ttl=0,subexpiry=0\r\ndb1:keys=1,expires=0" in each.ask("INFO", "keyspace")
         each.time += 10_000
         assert each.ask("DBSIZE") == b":0\r\n"
 

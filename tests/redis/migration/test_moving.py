@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
-import subprocess
 from collections.abc import Iterator
 from io import BytesIO
 from pathlib import Path
@@ -14,7 +12,6 @@ import hiredis
 import pytest
 
 from quorate.errors import ConfigurationError
-from quorate.local.addresses import free_ports
 from quorate.redis import rdb
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.limits import Limits
@@ -25,7 +22,7 @@ from quorate.redis.migration.reading import Reading
 from quorate.redis.migration.server import PASSWORD_VARIABLE, ServerPlace, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
 from quorate.redis.rdb.checksum import checksum
-from support.redis.contents import NEWER_COMMANDS, UNSUPPORTED, VALUES, commands_for
+from support.redis.contents import EXPIRING, NEWER_COMMANDS, UNSUPPORTED, VALUES, commands_for
 from support.redis.migration import IN_2050, Service, move, nothing, server
 
 CODE = "#!lua name=mine\nredis.register_function('seven', function() return 7 end)"
@@ -197,7 +194,6 @@ def of_version_99(body: bytes) -> bytes:
 @pytest.mark.parametrize(
     ("replies", "named"),
     [
-        ({b"HPEXPIRETIME": [IN_2050]}, "the key 'key' of database 0: a hash with fields that expire"),
         ({b"TYPE": b"ReJSON-RL"}, "the key 'key' of database 0: a value of the type ReJSON-RL"),
         ({b"FUNCTION": of_version_99(b""), b"DUMP": of_version_99(b"c")}, "the key 'key' of database 0: a value of"),
         ({b"FUNCTION": hiredis.ReplyError("NOPERM")}, "the functions, which"),
@@ -219,34 +215,63 @@ def test_what_a_server_has_besides_is_named(
     assert subject.ask("EXISTS", "key") == b":%d\r\n" % (skipped[0].name is None)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("program", os.environ.get("NEWER_REDIS_SERVERS", "").split())
-def test_data_move_between_newer_servers_and_the_cluster(program: str, subject: Any, tmp_path: Path) -> None:
-    """NEWER_REDIS_SERVERS has the paths of redis-server 8.8 and valkey-server 9."""
-
+@pytest.mark.parametrize("name", ["redis", "valkey"])
+@pytest.mark.parametrize("is_from_file", [False, True])
+def test_data_move_between_newer_servers_and_the_cluster(name, is_from_file, subject, newer_server, tmp_path):
     async def scenario() -> None:
         cluster, skipped = ClusterPlace(Service(subject)), []
-        async with server(port) as place:
+        async with server(oracle.port) as place:
             await place.run(0, [command for key, value in VALUES.items() for command in commands_for(key, value)])
             await place.run(0, [command.encode().split() for command in NEWER_COMMANDS])
-            await place.run(0, [[b"FUNCTION", b"LOAD", CODE.encode()]])
-            assert (await move(place, cluster, skipped)).is_equal
-            assert {each.name for each in skipped} == set(UNSUPPORTED[Path(program).name.partition("-")[0]])
+            await place.run(0, [[b"FUNCTION", b"LOAD", CODE.encode()], [b"SAVE"]])
+            assert (await move(file if is_from_file else place, cluster, skipped)).is_equal
+            assert {each.name for each in skipped} == set(UNSUPPORTED[name])
+            assert [subject.ask(*words) for words in questions] == expected
             await place.run(0, [[b"FLUSHALL"]])
             assert (await move(cluster, place)).is_equal
-            with (tmp_path / "dump.rdb").open("wb") as file:
-                await write_file(Reading("cluster", cluster), file, nothing)
+            assert [oracle.ask(*words) for words in questions] == expected
+            if name == "valkey":  # it cannot load Redis' encoding of deadlines
+                subject.ask("DEL", "many", *EXPIRING)
+            with file.open("wb") as written:
+                await write_file(Reading("cluster", cluster), written, nothing)
+            assert file.read_bytes().startswith(b"REDIS0012" if name == "redis" else b"REDIS0010")
             assert await place.run(0, [[b"DEBUG", b"RELOAD", b"NOSAVE"], [b"PFCOUNT", b"visitors"]]) == [b"OK", 3]
             assert (await compare_all(Reading("cluster", cluster), place, nothing)).is_equal
 
-    port = free_ports(1)[0]
-    options = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--enable-debug-command", "local"]
-    with subprocess.Popen([program, *options], cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            assert any("Ready to accept connections" in line for line in process.stdout)
-            asyncio.run(scenario())
-        finally:
-            process.terminate()
+    oracle, file = newer_server(name), tmp_path / "dump.rdb"
+    oracle.ask("HSET", "many", *(part for number in range(3000) for part in (number, "x" * 100)))
+    oracle.ask("HPEXPIREAT", "many", IN_2050, "FIELDS", 2500, *range(2500))
+    for number in range(0, 3000, 100):
+        oracle.ask("HPEXPIREAT", "many", IN_2050 + number, "FIELDS", 1, number)
+    questions = [("HPEXPIRETIME", "many", "FIELDS", 3000, *range(3000)), ("HLEN", "many")]
+    expected = [oracle.ask(*words) for words in questions]
+    asyncio.run(scenario())
+
+
+def test_fields_that_expire_are_named_if_the_target_is_too_old(oracle, redis_port, subject, new_subject):
+    async def scenario() -> None:
+        cluster, old = ClusterPlace(Service(subject)), ClusterPlace(Service(new_subject(state_format=5)))
+        async with server(redis_port) as place:
+            for target, remedy in ((old, "quorate upgrade"), (place, "Redis 7.4")):
+                with pytest.raises(MovingFailed, match=f"cannot keep the key 'h' .* fields that expire, .*{remedy}"):
+                    await move(cluster, target)
+                assert (await move(cluster, target, skipped := [])).keys == len(skipped) == 1
+
+    subject.ask("HSET", "plain", "f", 1)
+    subject.ask("HSETEX", "h", "PXAT", IN_2050, "FIELDS", 1, "f", 1)
+    asyncio.run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("copy", "is_equal"),
+    [({b"a": IN_2050}, True), ({b"a": IN_2050 + 1}, False), ({}, False), ({b"a": IN_2050, b"b": IN_2050}, False)],
+)
+def test_a_comparison_looks_at_the_deadlines_of_fields(copy, is_equal):
+    source = rdb.Hash({b"a": b"", b"b": b"", b"expired": b""}, {b"a": IN_2050, b"expired": 5})
+    comparison = Comparison()
+    comparison.add(rdb.Key(0, b"h", source), rdb.Key(0, b"h", rdb.Hash({b"a": b"", b"b": b""}, copy)))
+    comparison.add(rdb.Key(0, b"gone", rdb.Hash({b"a": b""}, {b"a": 5})), None)
+    assert (comparison.is_equal, comparison.expired) == (is_equal, 1)
 
 
 def test_a_batch_may_need_more_than_one_budget_of_work(oracle: Any, redis_port: int, subject: Any) -> None:

@@ -24,7 +24,7 @@ from quorate.redis.rdb import (
 )
 from quorate.redis.rdb.checksum import checksum
 from quorate.redis.rdb.packed import read_listpack, write_listpack
-from support.redis.contents import UNSUPPORTED, VALUES, comparable
+from support.redis.contents import EXPIRING, UNSUPPORTED, VALUES, comparable
 
 FILES = ["redis-6.2.rdb", "redis-7.2.rdb"]
 
@@ -59,11 +59,15 @@ def test_of_newer_servers_each_key_is_read_or_named(name: str) -> None:
 
     assert all(comparable(found[key].value) == comparable(value) for key, value in VALUES.items())
     assert found[b"persisted"].value == Hash({b"a": b"1"})
-    assert not any(key.deadline for key in found.values())
+    assert {key: found[key].value for key in EXPIRING} == EXPIRING
+    assert [key.name for key in found.values() if key.deadline] == [b"expiring"]
     assert {each.name for each in skipped} == set(reasons)
     assert all(reasons[each.name] in each.reason for each in skipped)
+
+
+def test_what_cannot_be_kept_is_refused_by_default():
     with pytest.raises(Unsupported, match=r"cannot keep the key '.+' of database 0: "):
-        list(read_snapshot(Source(read_file(name))))
+        list(read_snapshot(Source(read_file("redis-8.8.rdb"))))
 
 
 def test_a_newer_file_is_read_as_far_as_it_is_known() -> None:
@@ -73,7 +77,7 @@ def test_a_newer_file_is_read_as_far_as_it_is_known() -> None:
         next(items)
 
 
-@pytest.mark.parametrize("value", VALUES.values(), ids=list(map(repr, VALUES)))
+@pytest.mark.parametrize("value", (VALUES | EXPIRING).values(), ids=list(map(repr, VALUES | EXPIRING)))
 def test_what_is_written_is_read_again(value: Value) -> None:
     assert restore(dump(value)) == value
 

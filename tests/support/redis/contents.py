@@ -65,10 +65,13 @@ NEWER_COMMANDS = [
     *(f"ARSET array 0 text 1 3.5 {'x' * 20}", "ARINSERT array y", "VADD vectors VALUES 2 1 1 element"),
     *("PFADD visitors a b c", "PFCOUNT visitors"),
 ]
-_HASHES = dict.fromkeys((b"expiring", b"long-expiring"), "fields that expire")
+EXPIRING = {
+    b"expiring": Hash({b"a": b"1", b"b": b"2"}, {b"b": 2524608000000}),
+    b"long-expiring": Hash({b"a": b"1", b"b": b"x" * 70}, {b"b": 2524608000000}),
+}
 UNSUPPORTED = {
-    "valkey": _HASHES,
-    "redis": {**_HASHES, b"released": "XNACK", b"idempotent": "IDMP", b"array": "array", b"vectors": "vectorset"},
+    "valkey": {},
+    "redis": {b"released": "XNACK", b"idempotent": "IDMP", b"array": "array", b"vectors": "vectorset"},
 }
 """For each server the keys of these commands that cannot be kept, and a part of the reason."""
 

@@ -38,6 +38,6 @@ def server(port: int) -> ServerPlace:
 
 
 async def move(origin: Any, target: Any, skipped: list[rdb.Skipped] | None = None) -> Comparison:
-    reading = Reading("origin", origin)
+    reading = await Reading("origin", origin).for_target(target)
     await write_all(reading if skipped is None else reading._replace(skip=skipped.append), target, nothing)
     return await compare_all(reading._replace(skip=lambda _: None), target, nothing)

@@ -13,6 +13,8 @@ _UNORDERED_SCAN = {"SCAN", "SSCAN", "HSCAN", "HSCAN NOVALUES", "ZSCAN"}
 _PASSING = {b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"}
 """Facts of XINFO that depend on the time, or on how redis-server keeps a stream."""
 _TIMES = {"TTL": 60, "EXPIRETIME": 60, "PTTL": 60_000, "PEXPIRETIME": 60_000}
+_FIXED = {"TTL": 1 << 63, "EXPIRETIME": 4_000_000_000, "PTTL": 1 << 63, "PEXPIRETIME": 4_000_000_000_000}
+"""From these answers on, a deadline was given as a date, and has to be exact."""
 
 
 def parsed_reply(reply: bytes) -> Any:
@@ -65,6 +67,10 @@ def _pairs(flat: list[bytes]) -> list[tuple[bytes, bytes]]:
 def check_reply(name: str, expected: bytes, actual: bytes, words: object = None) -> None:
     if name in _TIMES and expected[:1] == actual[:1] == b":" and (time := parsed_reply(expected)) > 0:
         assert abs(parsed_reply(actual) - time) < _TIMES[name], words
+        return
+    if name[:1] == "H" and name[1:] in _TIMES and expected[:1] == actual[:1] == b"*":
+        for ours, theirs in zip(parsed_reply(actual), parsed_reply(expected), strict=True):
+            assert abs(ours - theirs) < (_TIMES[name[1:]] if 0 < theirs < _FIXED[name[1:]] else 1), words
         return
     if actual.startswith(b"-ERR string exceeds"):  # Quorate goes on to name the limit
         actual = actual.partition(b": the limit is")[0] + b"\r\n"

@@ -2,8 +2,8 @@
 
 What differs from a redis-server, on purpose:
 
-- Time is the agreed time, which stands still within a batch. An expired key is gone for every command at once; Redis
-  goes on counting it in DBSIZE, and hides it from most others, until it removes it.
+- Time is the agreed time, which stands still within a batch. An expired key or field is gone for every command at
+  once; Redis goes on counting it in DBSIZE or HLEN, and hides it from most others, until it removes it.
 - Randomness comes from the agreed seed: the same at all replicas, and not secret.
 - The order of KEYS and SCAN is that of the keys' hashes, the order in a hash is that of insertion, however large it is.
   ZSCAN gives a sorted set whole, and so do HSCAN and SSCAN up to 512 elements.

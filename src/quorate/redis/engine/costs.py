@@ -28,13 +28,11 @@ from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.splitting import MOST_WHOLE
 from quorate.redis.engine.stream import Group, Stream
 from quorate.redis.engine.values import MemberSet
-from quorate.redis.engine.work import A_NEW_BYTE, AN_ADDITION
+from quorate.redis.engine.work import A_DEADLINE, A_NEW_BYTE, AN_ADDITION
 
 _A_GROUP: Final = 50
 _A_PENDING: Final = 4
 """Number of elements that a consumer group and a pending entry each count as, when a stream's cost is computed."""
-_A_DEADLINE: Final = 12_000
-"""Work of setting a deadline, and of removing the expired data that this obliges to."""
 _A_BYTE_OF_A_PAYLOAD: Final = 14
 """Work per byte of a DUMP payload, mostly for the checksum. The default budget still covers DUMP of the longest
 string."""
@@ -279,9 +277,11 @@ def _describe_stream(call: Call, arguments: list[bytes]) -> Iterator[int]:
 
 
 def _look_at_keys(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    """Cost of skipping expired keys that are not removed yet."""
+    """Cost of skipping expired keys and hashes that are not removed yet."""
     keyspace = call.keyspace
     yield 5000 + (50 * sum(len(each.deadlines) for each in keyspace.databases) if keyspace.deadlines.is_behind else 0)
+    if keyspace.field_deadlines.is_behind:
+        yield 2000 * sum(len(each.expiring.deadlines) for each in keyspace.databases)
 
 
 def _scan(call: Call, arguments: list[bytes]) -> Iterator[int]:
@@ -338,8 +338,11 @@ COSTS: Final[dict[str, Cost]] = {
     **_rows("eval eval_ro evalsha evalsha_ro fcall fcall_ro", Cost()),
     **_rows("del unlink exists touch msetnx", Cost(_looks)),
     **_rows("delex delifeq", Cost()),
-    "msetex": Cost(_both(_flat(0, _A_DEADLINE // 2), _looks)),
-    "hgetdel": Cost(_flat(5000, 2000), _LINE),
+    "msetex": Cost(_both(_flat(0, A_DEADLINE // 2), _looks)),
+    **_rows("hgetdel hpersist", Cost(_flat(5000, 2000), _LINE)),
+    **_rows("hexpire hexpireat hgetex hpexpire hpexpireat", Cost(_flat(0, A_DEADLINE), _LINE)),
+    **_rows("hexpiretime hpexpiretime hpttl httl", Cost(_flat(2000, 500), _LINE)),
+    "hsetex": Cost(_flat(0, A_DEADLINE * 2 // 3)),
     **_rows("lpop rpop smembers sscan", Cost(a_line=_LINE)),
     **_rows("publish spublish", Cost(_flat(5000))),
     "append": Cost(_rewritten(lambda _: 0)),

@@ -11,9 +11,11 @@ from quorate.messages.tree import Path
 from quorate.redis.engine.clock import Clock
 from quorate.redis.engine.deadlines import Deadlines
 from quorate.redis.engine.errors import WRONG_TYPE, CommandError, NeedsOrder
-from quorate.redis.engine.events import EVICTED, EXPIRED
+from quorate.redis.engine.events import EVICTED, EXPIRED, FIELDS_EXPIRED
+from quorate.redis.engine.fields import ExpiringHashes, LiveFields
 from quorate.redis.engine.journal import Journal, Level
 from quorate.redis.engine.limits import EXPIRED_KEYS_A_LOOK
+from quorate.redis.engine.paged.large_records import LargeHash
 from quorate.redis.engine.paged.large_string import LargeString, Text
 from quorate.redis.engine.paged.pages import Paged, Pages
 from quorate.redis.engine.recording import recording
@@ -33,7 +35,7 @@ _copy: Final = EntryCodec().copy
 
 
 class Database:
-    """One Redis database. Expired keys are invisible to commands, even before they are removed.
+    """One Redis database. Expired keys and fields are invisible to commands, even before they are removed.
 
     *number* identifies its table, and differs from the index that clients use after SWAPDB.
 
@@ -44,7 +46,8 @@ class Database:
         self,
         number: int,
         clock: Clock,
-        deadlines: Deadlines,
+        deadlines: Deadlines[Database],
+        field_deadlines: Deadlines[ExpiringHashes],
         removals: Removals,
         journal: Journal,
         pages: Pages,
@@ -54,7 +57,9 @@ class Database:
         self.table: Table[Entry] = Table(EntryCodec(), KEYS_SHAPE, prefix=(number,))
         self.deadlines: dict[bytes, int] = {}
         """The expiry time of each key that has one: an index derived from the table."""
-        self.large = LargeKeys(pages)
+        self.expiring = ExpiringHashes(number, field_deadlines, pages, tracker)
+        self._expiring_keys = self.expiring.deadlines
+        self.large = LargeKeys(pages, self.expiring)
         self._clock = clock
         self._schedule = deadlines
         self._removals = removals
@@ -68,8 +73,15 @@ class Database:
         entry = self._get(key)
         if entry is None:
             return None
-        if type(entry.value) is bytes and len(entry.value) > LONG_STRING:
-            self._work.looked_at += len(entry.value)
+        if type(entry.value) is bytes:
+            if len(entry.value) > LONG_STRING:
+                self._work.looked_at += len(entry.value)
+        elif key in self._expiring_keys:
+            if self._clock.querying:
+                raise NeedsOrder
+            if not self._live(key):
+                self._end_hash(key, len(entry.value))
+                return None
         if not entry.deadline:
             return entry
         if self._clock.querying:
@@ -88,6 +100,8 @@ class Database:
     def version(self, key: bytes) -> int:
         """Return the version that WATCH compares. Every write changes it, even creating and then deleting the key."""
         entry = self.find(key)
+        if key in self._expiring_keys and self.expire_fields(key, 1):  # an expired field is a change at once
+            entry = self._get(key)
         if self._clock.state_format < features.WATCH_SEES_REMOVALS:
             return 0 if entry is None else entry.version
         version = self._removals.version(self.number, key) if entry is None else entry.version
@@ -106,7 +120,10 @@ class Database:
         if kind is bytes:
             self._work.looked_at += len(entry.value)
             value = entry.value.copy()
-        return value
+        return cast(Kind, self._live(key)) if key in self._expiring_keys else value
+
+    def _live(self, key: bytes) -> LiveFields:
+        return LiveFields(cast(LargeHash, self.large.values[key]), self._clock.milliseconds, self.expiring, key)
 
     def read_text(self, key: bytes) -> Text | None:
         """Return a key's string without copying it if it is paged, or None. Raises CommandError for another type."""
@@ -137,10 +154,18 @@ class Database:
     def change(self, key: bytes, kind: type[Kind]) -> Kind | None:
         """Return a key's value for modification in place, or None if it is absent. This counts as a write, so call it
         only to make a change. The deadline is kept."""
-        if self.read(key, kind) is None:
+        found = self.read(key, kind)
+        if found is None:
             return None
         value: Kind = self.change_existing(key)
-        return value
+        return found if type(found) is LiveFields else value
+
+    def change_fields(self, key: bytes) -> LiveFields:
+        """Like `change_existing` for a hash, but its fields can get deadlines."""
+        fields = self._own(key).value
+        if type(fields) is dict:
+            self._split(key, fields)
+        return self._live(key)
 
     def change_existing(self, key: bytes) -> Any:
         """Return a key's value for modification in place. The caller must just have found the key with `read`."""
@@ -219,6 +244,33 @@ class Database:
         """Remove a key whose deadline has passed."""
         self._end(key, EXPIRED)
 
+    def expire_fields(self, key: bytes, most: int) -> int:
+        """Remove up to *most* expired fields of a hash, oldest first, and return their number."""
+        fields = self._live(key)
+        count = min(fields.stored.count_expired(self._clock.milliseconds), most)
+        if count == len(fields.stored):
+            self._end_hash(key, count)
+        elif count:
+            self._note_expired_fields(key, count)
+            if self._journal.level is not None:
+                self._remember(self._journal.level, key)
+            self.table.put(key, Entry(fields.stored, self._clock.version, self.deadlines.get(key, 0)))
+            for _, name in fields.stored.index[:count]:
+                del fields[name]
+        return count
+
+    def _end_hash(self, key: bytes, count: int) -> None:
+        """Remove a hash whose *count* fields have all expired."""
+        self._note_expired_fields(key, count)
+        if self._clock.watcher is not None:
+            self._clock.watcher.note_end(self, key, b"del")
+        self._remove(key)
+
+    def _note_expired_fields(self, key: bytes, count: int) -> None:
+        if self._clock.watcher is not None:
+            self._clock.watcher.note_end(self, key, FIELDS_EXPIRED)
+        self._removals.count(FIELDS_EXPIRED, count)
+
     def evict(self, key: bytes) -> None:
         """Remove a key because there is too little memory."""
         self._end(key, EVICTED)
@@ -267,14 +319,14 @@ class Database:
         self.table.clear()
 
     def settle(self) -> None:
-        """Remove expired keys before a command reads all keys. A query raises NeedsOrder if any key has a TTL.
+        """Remove expired keys before a command reads all keys. A query raises NeedsOrder if anything has a TTL.
 
         State format 1 removes all expired keys, which can take seconds. Later formats remove only some, and `visible`
         and `count` ignore the rest.
         """
+        if self._clock.querying and (self.deadlines or self._expiring_keys):
+            raise NeedsOrder
         if self.deadlines:
-            if self._clock.querying:
-                raise NeedsOrder
             if self._clock.state_format < features.INCREMENTAL_EXPIRY:
                 self._schedule.settle()
             else:
@@ -282,6 +334,9 @@ class Database:
 
     def visible(self, keys: list[bytes]) -> list[bytes]:
         """Return the *keys* that have not expired. All must be in the table."""
+        if self.expiring.schedule.is_behind:
+            self._work.owe(A_LOOK_AT_A_DEADLINE * len(keys))
+            keys = [key for key in keys if key not in self._expiring_keys or not self._has_run_out(key)]
         if not self._schedule.is_behind:
             return keys
         self._work.owe(A_LOOK_AT_A_DEADLINE * len(keys))
@@ -294,7 +349,18 @@ class Database:
         if self._schedule.is_behind:
             compact(self.deadlines)
             expired = sum(map(self._clock.milliseconds.__gt__, self.deadlines.values()))
-        return len(self.table) - expired, len(self.deadlines) - expired
+        keys, with_deadline = len(self.table) - expired, len(self.deadlines) - expired
+        if self.expiring.schedule.is_behind:
+            compact(self._expiring_keys)
+            now = self._clock.milliseconds
+            for key in filter(self._has_run_out, self._expiring_keys):
+                if self.deadlines.get(key, now) >= now:
+                    keys, with_deadline = keys - 1, with_deadline - (key in self.deadlines)
+        return keys, with_deadline
+
+    def _has_run_out(self, key: bytes) -> bool:
+        """Whether all fields of one of the expiring hashes have expired."""
+        return self._expiring_keys[key] < self._clock.milliseconds and not self._live(key)
 
     def _own(self, key: bytes) -> Entry:
         """Return an existing key's entry for mutation, bumping its version and paging a container that has grown
@@ -304,8 +370,7 @@ class Database:
             and (present := self._get(key)) is not None
             and has_outgrown(present.value)
         ):
-            self._work.owe_for_split(A_SPLIT_ELEMENT * elements_in(present.value))
-            self.replace(key, self.large.split(present.value))
+            self._split(key, present.value)
         if self._clock.watcher is not None:
             self._clock.watcher.note(self, key)
         entry = self.table.modify(key)
@@ -315,6 +380,10 @@ class Database:
             self._remember(self._journal.level, key)
         entry.version = self._clock.version
         return entry
+
+    def _split(self, key: bytes, whole: Any) -> None:
+        self._work.owe_for_split(A_SPLIT_ELEMENT * elements_in(whole))
+        self.replace(key, self.large.split(whole))
 
     def _remember(self, level: Level, key: bytes) -> None:
         if (self, key) not in level.entries:
@@ -348,6 +417,7 @@ class Database:
         """Rebuild the deadline and paged-value indexes for all *keys*, reusing the paged values in *unchanged*."""
         self.deadlines.clear()
         self.large.values.clear()
+        self._expiring_keys.clear()
         for key in keys:
             entry = self.table.get(key)
             if entry is not None and entry.deadline:
@@ -361,5 +431,6 @@ class Database:
             entry = self._get(key)
             self._learn_deadline(key, entry)
             self.large.values.pop(key, None)
+            self._expiring_keys.pop(key, None)
             if entry is not None and type(entry.value) is not bytes:
                 self.large.learn(key, entry, unchanged)

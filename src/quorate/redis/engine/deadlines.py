@@ -1,26 +1,29 @@
-"""The expiry heap of all keys with a TTL."""
+"""Expiry heaps: one of all keys with a TTL, and one of all hashes with fields that expire."""
 
 from __future__ import annotations
 
 from heapq import heapify, heappop, heappush
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Generic, TypeVar
 
 from quorate.redis.engine.clock import Clock
 
 if TYPE_CHECKING:
     from quorate.redis.engine.database import Database
+    from quorate.redis.engine.fields import ExpiringHashes
+
+Index = TypeVar("Index", "Database", "ExpiringHashes")
 
 _VOID_DEADLINES = 1000
 """Number of stale heap entries tolerated, plus one per valid entry."""
 _CLEANED_AN_ADDITION = 4
 
 
-class Deadlines:
+class Deadlines(Generic[Index]):
     """All keys that expire, in the order of their deadlines. They are the same at all replicas."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._databases: list[Database] = []
+        self._databases: list[Index] = []
         self._heap: list[tuple[int, int, bytes]] = []
         """Heap of (deadline, table, key). Entries may be stale: the database has the valid deadline."""
         self._old: list[tuple[int, int, bytes]] = []
@@ -31,7 +34,7 @@ class Deadlines:
     def __bool__(self) -> bool:
         return bool(self._heap or self._old)
 
-    def watch(self, databases: list[Database]) -> None:
+    def watch(self, databases: list[Index]) -> None:
         """Rebuild the heap from these databases."""
         self._databases = databases
         self.rebuild()
@@ -74,7 +77,7 @@ class Deadlines:
         deadline = self.next()
         return deadline is not None and deadline < self._clock.milliseconds
 
-    def purge(self, most: int) -> None:
+    def purge(self: Deadlines[Database], most: int) -> None:
         """Remove up to *most* expired keys, oldest first."""
         for _ in range(most):
             deadline = self.next()
@@ -83,7 +86,7 @@ class Deadlines:
             _, database, key = heappop(self._heap)
             self._databases[database].expire(key)
 
-    def settle(self) -> None:
+    def settle(self: Deadlines[Database]) -> None:
         """Remove all keys that expired."""
         self.purge(len(self._heap) + len(self._old))
 

@@ -33,13 +33,14 @@ class Event(NamedTuple):
 NEW: Final = b"new"
 EXPIRED: Final = b"expired"
 EVICTED: Final = b"evicted"
+FIELDS_EXPIRED: Final = b"hexpired"
 
 _CLASSES: Final = {
     "g": "copy_to del expire move_from move_to persist rename_from rename_to restore",
     "$": "append incrby incrbyfloat pfadd set setbit setrange",
     "l": "linsert lpop lpush lrem lset ltrim rpop rpush sortstore",
     "s": "sadd sdiffstore sinterstore spop srem sunionstore",
-    "h": "hdel hincrby hincrbyfloat hset",
+    "h": "hdel hexpire hexpired hincrby hincrbyfloat hpersist hset",
     "z": """geosearchstore georadiusstore zadd zdiffstore zincr zinterstore zpopmax zpopmin zrangestore zrem
         zremrangebylex zremrangebyrank zremrangebyscore zunionstore""",
     "t": """xadd xdel xgroup-create xgroup-createconsumer xgroup-delconsumer xgroup-destroy xgroup-setid xsetid
@@ -183,6 +184,7 @@ _SPECIAL: Final[dict[str, Callable[[list[bytes], list[Change]], Iterator[Event]]
     **dict.fromkeys(("move", "rename", "renamenx"), _moved),
     **dict.fromkeys(("blmove", "brpoplpush", "lmove", "rpoplpush"), _list_to_list),
     **dict.fromkeys(("blmpop", "bzmpop", "lmpop", "zmpop"), _first_with_elements),
+    **dict.fromkeys(("hexpire", "hpersist"), lambda *_: iter(())),  # see `field_expiration`
     "copy": _made(b"copy_to"),
     "getex": _getex,
     "restore": _made(b"restore"),

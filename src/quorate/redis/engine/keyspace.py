@@ -13,6 +13,7 @@ from quorate.redis.engine.changes import Changes
 from quorate.redis.engine.clock import Clock
 from quorate.redis.engine.database import Database
 from quorate.redis.engine.deadlines import Deadlines
+from quorate.redis.engine.fields import ExpiringHashes
 from quorate.redis.engine.journal import Journal
 from quorate.redis.engine.libraries import Libraries
 from quorate.redis.engine.limits import EXPIRED_KEYS_A_STEP, LONGEST_STRING_BY_DEFAULT
@@ -45,7 +46,8 @@ class Keyspace:
 
     def __init__(self) -> None:
         self.clock = Clock()
-        self.deadlines = Deadlines(self.clock)
+        self.deadlines: Deadlines[Database] = Deadlines(self.clock)
+        self.field_deadlines: Deadlines[ExpiringHashes] = Deadlines(self.clock)
         self.whole: Table[Any] = Table(PlainCodec(), Shape(bits=1, levels=1), prefix=(DATABASES,))
         """The table of global state, shared by all databases."""
         self.journal = Journal()
@@ -67,10 +69,7 @@ class Keyspace:
         self.longest_string = LONGEST_STRING_BY_DEFAULT
         """Maximum string length in bytes, from state format 2 on (`proto-max-bulk-len`)."""
         self._pages = Pages(Table(PageCodec(), SHAPE, prefix=(_PAGES,)), self.work, self.journal)
-        self._tables = [
-            Database(number, self.clock, self.deadlines, self._removals, self.journal, self._pages, self.tracker)
-            for number in range(DATABASES)
-        ]
+        self._tables = self._create_databases()
         """The databases in the order of their tables."""
         self.databases = self._tables.copy()
         """The databases by the numbers that clients know. SWAPDB exchanges two."""
@@ -83,6 +82,12 @@ class Keyspace:
         self.release = self._forest.release
         self.fetch = self._forest.fetch
         self.record_changes = self._forest.record_changes
+
+    def _create_databases(self) -> list[Database]:
+        shared = self.deadlines, self.field_deadlines, self._removals, self.journal, self._pages, self.tracker
+        databases = [Database(number, self.clock, *shared) for number in range(DATABASES)]
+        self.field_deadlines.watch([database.expiring for database in databases])
+        return databases
 
     def _join_tables(self) -> Forest:
         tables = [*(database.table for database in self._tables), self.whole, self._large, self._messages]
@@ -123,13 +128,19 @@ class Keyspace:
             self.changes.add(source, None if watcher.are_all_changed else sorted(watcher.keys))
 
     def ended(self, event: bytes) -> int:
-        """Return the number of keys that have expired or been evicted so far. *event* is `expired` or `evicted`."""
+        """Return the number of keys or fields that have gone so far. *event* is `expired`, `evicted` or `hexpired`."""
         return self._removals.total(event)
 
     def purge(self, most: int) -> None:
         """Remove up to *most* expired keys."""
         if self.deadlines:
             self.deadlines.purge(most)
+
+    def purge_fields(self, most: int) -> None:
+        """Remove up to *most* expired fields of hashes."""
+        while most > 0 and self.field_deadlines.is_behind:
+            number, key = self.field_deadlines.first()
+            most -= self._tables[number].expire_fields(key, most)
 
     def freeze(self, sequence_number: int) -> None:
         """Snapshot the current contents as checkpoint *sequence_number*. `digest` hashes it later."""

@@ -64,7 +64,7 @@ SCRIPT_STEPS_A_START = 50_000
 """Number of Lua instructions charged for starting a script, in state format 2."""
 
 EXPIRED_KEYS_A_STEP = 256
-"""Maximum number of expired keys removed before each batch (in state format 1, before each operation).
+"""Maximum number of expired keys, and of fields, removed before each batch (in state format 1, before each operation).
 
 The remaining expired keys are invisible until they are removed.
 """

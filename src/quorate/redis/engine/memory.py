@@ -39,7 +39,7 @@ GROWING: Final = frozenset(
         *("lpushx", "lset", "mset", "msetnx", "pfadd", "pfmerge", "psetex", "restore", "rpoplpush", "rpush", "rpushx"),
         *("sadd", "sdiffstore", "set", "setbit", "setex", "setnx", "setrange", "sinterstore", "sort", "sunionstore"),
         *("xadd", "xsetid", "zadd", "zdiffstore", "zincrby", "zinterstore", "zrangestore", "zunionstore"),
-        "msetex",
+        *("hsetex", "msetex"),
     }
 )
 """The commands that can increase memory use, and so are refused when `maxmemory` is reached."""
@@ -51,6 +51,9 @@ _ELEMENTS: Final[dict[type, int]] = {deque: 80, MemberSet: 120, dict: 180, Sorte
 _GROUP: Final = 1000
 _IN_A_GROUP: Final = 300
 """Overhead in bytes per consumer group, and per consumer or pending entry."""
+_EXPIRING_HASH: Final = 2200
+_DEADLINE: Final = 130
+"""Further overhead in bytes of a hash with fields that expire, and of each deadline."""
 _A_COUNTED_ELEMENT: Final = 50
 _A_COUNTED_GROUP: Final = 300
 """Work cost of measuring a value's size."""
@@ -82,7 +85,12 @@ def size_of(key: bytes, value: Any) -> int:
         return _KEY + len(key) + len(value)
     count = len(value)
     seen = [sum(map(len, element)) for element in islice(_elements(value), _LOOKED_AT)]
-    return _KEY + _CONTAINER + len(key) + count * _ELEMENTS[kind] + count * sum(seen) // max(len(seen), 1)
+    sampled = count * sum(seen) // max(len(seen), 1) + _size_of_deadlines(value)
+    return _KEY + _CONTAINER + len(key) + count * _ELEMENTS[kind] + sampled
+
+
+def _size_of_deadlines(value: Any) -> int:
+    return _EXPIRING_HASH + _DEADLINE * len(value.deadlines) if type(value) is LargeHash and value.deadlines else 0
 
 
 def counted_size_of(key: bytes, value: Any) -> int:
@@ -96,7 +104,9 @@ def counted_size_of(key: bytes, value: Any) -> int:
         counted = sum(map(len, chain.from_iterable(_elements(value))))
         if isinstance(value, Paged):
             value.element_bytes = counted
-    if kind is Stream:
+    if type(value) is LargeHash:
+        counted += _size_of_deadlines(value)
+    elif kind is Stream:
         counted += sum(_GROUP + _IN_A_GROUP * (len(one.pending) + len(one.consumers)) for one in value.groups.values())
     return _KEY + _CONTAINER + len(key) + len(value) * _ELEMENTS[kind] + counted
 
@@ -132,7 +142,7 @@ def _estimate(database: Database) -> int:
 class Memory:
     """Tracks the memory use of all databases, and evicts keys. Without a limit nothing is counted."""
 
-    def __init__(self, tables: list[Database], deadlines: Deadlines, clock: Clock, work: Work) -> None:
+    def __init__(self, tables: list[Database], deadlines: Deadlines[Database], clock: Clock, work: Work) -> None:
         self._clock = clock
         self._work = work
         self._tables = tables

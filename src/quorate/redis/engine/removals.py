@@ -37,9 +37,9 @@ class Removals:
         """Record that operation *version* removed the key."""
         self._table.put(_names[(crc32(key) + _DATABASE_STEP * database) % GROUPS], version)
 
-    def count(self, event: bytes) -> None:
-        """Count an expired or evicted key."""
-        self._table.put(b"count " + event, self.total(event) + 1)
+    def count(self, event: bytes, number: int = 1) -> None:
+        """Count expired or evicted keys, or expired fields."""
+        self._table.put(b"count " + event, self.total(event) + number)
 
     def total(self, event: bytes) -> int:
         """Return the number of expired or evicted keys, counted since state format 3."""

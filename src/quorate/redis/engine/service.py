@@ -85,8 +85,8 @@ _ASKED = ("execute", "query", "only_reads")
 class RedisService:
     """A deterministic Redis. `quorate.redis.engine.operation` describes its operations.
 
-    A tick only removes expired keys. Every operation removes some of them too, so ticks help when there are no
-    operations. No command ever sees an expired key.
+    A tick only removes expired keys and fields. Every operation removes some keys too, and a command that gives fields
+    deadlines removes as many fields. No command ever sees what has expired.
     """
 
     deterministic_access = True
@@ -234,10 +234,11 @@ class RedisService:
             call.work.owe(A_WATCHED_ARGUMENT * sum(map(len, executed)))
 
     def tick(self, context: Context) -> None:
-        """Remove expired keys, and continue to count keys for `maxmemory`."""
+        """Remove expired keys and fields, and continue to count keys for `maxmemory`."""
         self._keyspace.begin(context.time, context.state_format)
         if context.state_format >= features.INCREMENTAL_EXPIRY:
             self._keyspace.purge(EXPIRED_KEYS_A_STEP)
+            self._keyspace.purge_fields(EXPIRED_KEYS_A_STEP)
             self._keyspace.pieces.purge(self._keyspace.clock.milliseconds)
             self._keyspace.memory.count_some()
             self._keyspace.tracker.change(UNTRACKED)  # the count is in no table
@@ -374,7 +375,8 @@ class RedisService:
         clock = self._keyspace.clock
         if self._keyspace.memory.has_to_remove or self._keyspace.memory.cursor is not None:
             return 0  # not the clock's time, which a rollback does not restore
-        deadlines = (self._keyspace.deadlines.next(), self._keyspace.pieces.next_deadline())
+        keyspace = self._keyspace
+        deadlines = (keyspace.deadlines.next(), keyspace.field_deadlines.next(), keyspace.pieces.next_deadline())
         deadline = min((each for each in deadlines if each is not None), default=None)
         return None if deadline is None else (deadline + 1 - clock.offset) * _MICROSECONDS
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Any, Final
 
+from quorate.redis.engine.fields import ExpiringHashes
 from quorate.redis.engine.paged.large_list import LargeList
 from quorate.redis.engine.paged.large_records import LargeHash, LargeSet, LargeSortedSet
 from quorate.redis.engine.paged.large_stream import LargeStream
@@ -45,10 +46,11 @@ def elements_in(whole: Any) -> int:
 class LargeKeys:
     """Tracks the keys of one database that hold paged values, and frees the pages when a key drops its value."""
 
-    __slots__ = ("_store", "values")
+    __slots__ = ("_expiring", "_store", "values")
 
-    def __init__(self, store: Pages) -> None:
+    def __init__(self, store: Pages, expiring: ExpiringHashes) -> None:
         self._store = store
+        self._expiring = expiring
         self.values: dict[bytes, Paged] = {}
         """The paged values by key. It is derived from the table, so that overwriting a key needs no lookup there."""
 
@@ -65,12 +67,15 @@ class LargeKeys:
             self.values[key] = value
             value.keep(True)
             self._store.work.owe(_A_PART * (len(value.numbers()) - 1))
+            if isinstance(value, LargeHash):
+                self._expiring.note(key, value.earliest)
 
     def release(self, key: bytes) -> None:
         """Release the pages of a key's value."""
         value = self.values.pop(key)
         self._store.steps.append((self.values.__setitem__, key, value))
         value.keep(False)
+        self._expiring.note(key, 0)
 
     def learn(self, key: bytes, entry: Entry, unchanged: dict[int, Paged]) -> None:
         """Index an entry after a state transfer. A paged value is loaded from its pages, unless it is in
@@ -81,3 +86,5 @@ class LargeKeys:
             if value is None or value.kind is not named.kind:
                 value = LARGE[named.kind].load(self._store, named.number)
             entry.value = self.values[key] = value
+            if isinstance(value, LargeHash):
+                self._expiring.learn(key, value.earliest)

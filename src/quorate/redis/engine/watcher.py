@@ -68,7 +68,7 @@ class Watcher:
             self._keyspace.memory.forget(database)
 
     def note_end(self, database: Database, key: bytes, event: bytes) -> None:
-        """Record that a key is about to expire or be evicted, and publish *event*."""
+        """Record that a key or its fields are about to expire or be evicted, and publish *event*."""
         self.keys.add(key)
         self._keyspace.memory.note(database, key)
         self._send([Event(event, self._number_of(database), key)])

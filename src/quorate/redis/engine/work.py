@@ -22,6 +22,8 @@ AN_ADDITION: Final = 5000
 """Extra work of XADD, and of ZADD with one member."""
 A_LOOK_AT_A_DEADLINE: Final = 500
 """Work of listing a key and checking its expiry."""
+A_DEADLINE: Final = 14_000
+"""Work of setting a deadline, and of removing the expired data that this obliges to."""
 A_NEW_BYTE: Final = 8
 """Work per stored byte that the client did not send. This makes the budget bound memory too."""
 LONG_STRING: Final = 64 << 10

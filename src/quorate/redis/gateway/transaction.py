@@ -25,7 +25,7 @@ SHORT_REPLIES: Final = frozenset(
     incrby linsert llen lpush lpushx lrem lset ltrim mset msetnx persist pexpire pexpireat pfadd pfcount psetex
     pttl publish rename renamenx rpush rpushx sadd scard select set setbit setex setnx sismember smove srem
     strlen time ttl type unlink xack xadd xdel xlen xtrim zadd zcard zcount zincrby zinterstore zrank zrem
-    zremrangebyrank zremrangebyscore zscore zunionstore delex delifeq msetex""".split()
+    zremrangebyrank zremrangebyscore zscore zunionstore delex delifeq hsetex msetex""".split()
 )
 """Commands that reply with a number, a status or an id, unless they have the option GET."""
 _SMALL_BYTES: Final = 64 << 10

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
+from quorate import features
 from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed
 from quorate.lab.chaos.course import CombinedWorkload, Work
@@ -12,6 +14,10 @@ from quorate.lab.chaos.workload import PATIENCE_SECONDS, Answer, Workload, patie
 from quorate.lab.sim.register import ABSENT, DONE, REFUSED
 from quorate.redis.lab.doors import Command, DirectDoor, Door, GatewayDoor, Reply, ScriptDoor
 from quorate.redis.lab.waiting_callers import WaitingCallers
+
+_SUM: Final = (b"FIELDS", b"1", b"sum")
+_LONG_SECONDS: Final = b"1000000000"
+_BRIEF_MILLISECONDS: Final = b"700"
 
 
 def callers_of_redis(clients: Sequence[AsyncClient], gateways: Sequence[tuple[str, int]], seed: int) -> Work:
@@ -24,18 +30,26 @@ def callers_of_redis(clients: Sequence[AsyncClient], gateways: Sequence[tuple[st
             doors[f"gateway {index}-{one}"] = GatewayDoor(host, port, seconds)
             doors[f"script {index}-{one}"] = ScriptDoor(host, port, seconds)
     bursting = patient_among(name for name, door in doors.items() if isinstance(door, DirectDoor))
-    workload = Workload({name: RedisCaller(door) for name, door in doors.items()}, seed, bursting=bursting)
+    has_fields = clients[0].configuration.state_format >= features.REDIS_7_4
+    workload = Workload({name: RedisCaller(door, has_fields) for name, door in doors.items()}, seed, bursting=bursting)
     return CombinedWorkload([workload, WaitingCallers(gateways, seed)])
 
 
 class RedisCaller:
-    """Executes workload operations as Redis commands. Implements `lab.chaos.workload.Caller`."""
+    """Executes workload operations as Redis commands. Implements `lab.chaos.workload.Caller`.
 
-    def __init__(self, door: Door) -> None:
+    With *has_fields*, every second counter is in a hash with fields that expire.
+    """
+
+    def __init__(self, door: Door, has_fields: bool = False) -> None:
         self._door = door
+        self._has_fields = has_fields
 
     async def execute(self, operation: str) -> Answer:
         """Execute the operation. Raises RequestFailed."""
+        _, key, *words = operation.encode().split(b" ")
+        if self._has_fields and key.startswith(b"counter-") and int(key[-1:]) % 2 == 0:
+            return await _count_in_hash(self._door, key, *words)
         return await _execute(self._door, operation)
 
     async def close(self) -> None:
@@ -63,6 +77,16 @@ async def _execute(door: Door, operation: str) -> Answer:
         case b"audit":
             return _audited(await door.run(_audit(key)))
     raise AssertionError(operation)
+
+
+async def _count_in_hash(door: Door, key: bytes, addend: bytes | None = None) -> Answer:
+    """Read a counter, or add to it. It has to keep its distant deadline while the fields beside it come and expire."""
+    commands: list[Command] = []
+    if addend is not None:
+        commands += [[b"HINCRBY", key, b"sum", addend], [b"HEXPIRE", key, _LONG_SECONDS, b"NX", *_SUM]]
+        commands.append([b"HSETEX", key, b"PX", _BRIEF_MILLISECONDS, b"FIELDS", b"1", addend, b""])
+    *_, total, seconds = await door.together([*commands, [b"HGET", key, b"sum"], [b"HTTL", key, *_SUM]])
+    return Answer(ABSENT.decode() if seconds == [-1] else _text(total))  # without its deadline, it counts as lost
 
 
 def _accounts(ledger: bytes) -> list[bytes]:

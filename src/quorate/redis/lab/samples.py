@@ -14,6 +14,8 @@ _COMMANDS: Final = (
     *("HSET h v v", "HDEL h v", "HGETALL h", "ZADD z 2 v", "ZINCRBY z 1 v", "ZRANGE z 0 -1", "ZPOPMIN z"),
     *("PEXPIRE l 20", "TTL l", "EXPIRE h 1", "PERSIST h", "RENAME k c", "TYPE k", "DBSIZE", "RANDOMKEY", "SCAN 0"),
     *("BLPOP l 0", "BRPOP l 0", "BLMOVE l m LEFT RIGHT 0", "BZPOPMIN z 0", "XADD x * v v", "XREAD STREAMS x 0-0"),
+    *("HSETEX h PX 50 FIELDS 2 v v v v", "HPEXPIRE h 900 FIELDS 2 v v", "HGETEX h PERSIST FIELDS 1 v", "HLEN h"),
+    *("HPTTL h FIELDS 1 v", "HGETDEL h FIELDS 1 v", "MSETEX 2 k v c v PX 50", "SET k v IFEQ v", "DELEX k IFEQ v"),
     *("PUBLISH news v", "PUBLISH news v", "SWAPDB 0 1", "CONFIG SET notify-keyspace-events KEA"),
     *("CONFIG SET maxmemory 3kb", "CONFIG SET maxmemory-policy allkeys-lru", "CONFIG SET maxmemory-policy allkeys-lfu"),
 )
@@ -29,6 +31,7 @@ _SCRIPTS: Final = (
     "redis.call('SET', KEYS[1], ARGV[1]) error('after a write')",
     "local sum = 0 for at, word in pairs({3, 4, a = 5, b = 6}) do sum = sum * 7 + word end return tostring(sum / 3)",
     "return redis.call('PUBLISH', 'news', ARGV[1])",
+    "redis.call('HSET', 'h', ARGV[1], KEYS[1]) return redis.call('HPEXPIRE', 'h', 200, 'FIELDS', 1, ARGV[1])",
 )
 """Sample scripts that write, compare and delete as locks do, use the time and random numbers, or fail."""
 _QUESTIONS: Final[tuple[Question | Track, ...]] = (

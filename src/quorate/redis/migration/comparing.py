@@ -48,13 +48,21 @@ class Comparison:
     def add(self, key: rdb.Key, other: rdb.Key | None) -> None:
         """Compare a source key with its copy *other*, which is None if the target lacks it."""
         now = time.time_ns() // 1_000_000
-        if other is None and key.deadline is not None and key.deadline <= now + _TOLERANCE:
+        key = _without_fields_until(key, now + _TOLERANCE)
+        other = other and _without_fields_until(other, now + _TOLERANCE)
+        has_run_out = isinstance(key.value, rdb.Hash) and not key.value.fields
+        if other is None and (has_run_out or (key.deadline is not None and key.deadline <= now + _TOLERANCE)):
             self.expired += 1
             return
         self.keys += 1
         if other is None or not are_equal(key, other):
             self.different += 1
             self.examples += [Difference(key.database, key.name)][: _NAMES_MAX - len(self.examples)]
+
+
+def _without_fields_until(key: rdb.Key, time: int) -> rdb.Key:
+    """Leave out the fields that may have expired between reading the source and reading the target."""
+    return key._replace(value=key.value.after(time)) if isinstance(key.value, rdb.Hash) else key
 
 
 def are_equal(key: rdb.Key, other: rdb.Key) -> bool:

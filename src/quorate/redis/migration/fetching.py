@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from itertools import compress
 from typing import Any, Final
 
@@ -11,15 +11,16 @@ import hiredis
 
 from quorate.redis import rdb
 from quorate.redis.engine.commands.hyperloglog import without_wrong_estimate
-from quorate.redis.migration.pieces import has_large_groups, pairs, read_in_pieces
+from quorate.redis.migration.pieces import PIECE_BYTES, has_large_groups, in_groups, pairs, read_in_pieces
 from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, given, is_too_much, is_unknown_command
-from quorate.redis.rdb.objects import EXPIRING_FIELDS
 from quorate.redis.rdb.payload import ALL
+from quorate.redis.rdb.values import LATEST_FIELD_DEADLINE
 
 Skip = Callable[[rdb.Skipped], None]
 """A callback that is called for each item that cannot be migrated."""
-_FIELDS: Final = 1000
-"""Maximum number of hash fields per HPEXPIRETIME."""
+_NO_DEADLINE: Final = -1
+_A_TIME: Final = 16
+"""Bytes of an expiry time in a reply."""
 _MILLISECONDS: Final = 1000
 _DUMP: Final = (b"DUMP",)
 _READING: Final[dict[bytes, tuple[bytes, ...]]] = {
@@ -99,12 +100,8 @@ async def fetch(
         for name, deadline in zip(kinds, deadlines, strict=True)
         if (value := values.get(name)) is not None
     ]
-    if isinstance(place, ClusterPlace):
-        return list(map(_as_redis_reads_it, keys))
-    expiring = await _with_expiring_fields(place, database, keys)
-    for name in expiring:
-        skip(rdb.Skipped(database, name, EXPIRING_FIELDS))
-    return [key for key in keys if key.name not in expiring]
+    keys = await _with_field_deadlines(place, database, keys)
+    return list(map(_as_redis_reads_it, keys)) if isinstance(place, ClusterPlace) else keys
 
 
 async def _values(
@@ -155,22 +152,41 @@ async def _types(place: Place, database: int, names: Sequence[bytes]) -> list[by
     return [given(reply, place, database, name) for name, reply in zip(names, replies, strict=True)]
 
 
-async def _with_expiring_fields(place: Place, database: int, keys: list[rdb.Key]) -> dict[bytes, None]:
-    """Return the names of the hashes among *keys* that have a field with a TTL, which HGETALL does not reveal."""
-    questions = []
-    for key in keys:
-        fields = list(key.value.fields) if isinstance(key.value, rdb.Hash) else []
-        for start in range(0, len(fields), _FIELDS):
-            some = fields[start : start + _FIELDS]
-            questions.append([b"HPEXPIRETIME", key.name, b"FIELDS", b"%d" % len(some), *some])
-    if not questions or is_unknown_command((await place.run(database, questions[:1], only_reads=True))[0]):
-        return {}
-    replies = await place.run(database, questions, only_reads=True)
-    return {
-        name: None
-        for (_, name, *_), times in zip(questions, replies, strict=True)
-        if any(time != -1 for time in given(times, place, database, name))  # -2: it has just expired
-    }
+async def has_field_deadlines(place: Place) -> bool:
+    """Whether *place* knows the commands for fields that expire."""
+    question = [b"HPEXPIRETIME", b"", b"FIELDS", b"0", b""]  # any other error means yes
+    return not is_unknown_command((await place.run(0, [question], only_reads=True))[0])
+
+
+async def _with_field_deadlines(place: Place, database: int, keys: list[rdb.Key]) -> list[rdb.Key]:
+    """Add the expiry times of fields, which HGETALL does not reveal. Leave out what has expired meanwhile."""
+    hashes = {key.name: key.value for key in keys if isinstance(key.value, rdb.Hash)}
+    if not hashes or not await has_field_deadlines(place):
+        return keys
+    deadlines: dict[bytes, dict[bytes, int]] = {name: {} for name in hashes}
+    for questions in _questions_about(hashes):
+        replies = await place.run(database, questions, only_reads=True)
+        for (_, name, _, _, *fields), times in zip(questions, replies, strict=True):
+            for field, time in zip(fields, given(times, place, database, name), strict=True):
+                if time != _NO_DEADLINE:  # -2 if it is gone
+                    deadlines[name][field] = min(time, LATEST_FIELD_DEADLINE)
+    hashes = {name: value._replace(deadlines=deadlines[name]).after(0) for name, value in hashes.items()}
+    left = (key for key in keys if key.name not in hashes or hashes[key.name].fields)
+    return [key._replace(value=hashes.get(key.name, key.value)) for key in left]
+
+
+def _questions_about(hashes: dict[bytes, rdb.Hash]) -> Iterator[list[list[bytes]]]:
+    """Yield pipelines of HPEXPIRETIME for all fields, each of about one piece."""
+    questions, size = [], 0
+    for name, value in hashes.items():
+        for fields in in_groups(zip(value.fields)):
+            questions.append([b"HPEXPIRETIME", name, b"FIELDS", b"%d" % len(fields), *fields])
+            size += sum(len(word) + _A_TIME for word in questions[-1])
+            if size >= PIECE_BYTES:
+                yield questions
+                questions, size = [], 0
+    if questions:
+        yield questions
 
 
 _VALUES: Final[dict[bytes, Callable[[Any], rdb.Value]]] = {

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import Any, Final
 
 import hiredis
@@ -15,6 +15,9 @@ from quorate.redis.rdb.values import Identity
 PIECE_BYTES: Final = 1 << 18
 PIECE_ELEMENTS: Final = 2000
 """Target size of a piece, and its maximum number of elements."""
+_PARTS: Final = 998
+_PART_BYTES: Final = 32 << 10
+"""Approximate limits on the number and the size of the elements in one command."""
 _FIRST_ELEMENTS: Final = 8
 _GROWTH: Final = 4
 _MILLISECONDS: Final = 1000
@@ -85,6 +88,18 @@ class _Pieces:
 
 def _bytes_in(reply: Any) -> int:
     return sum(map(_bytes_in, reply)) if isinstance(reply, list) else len(reply) if isinstance(reply, bytes) else 0
+
+
+def in_groups(elements: Iterable[tuple[bytes, ...]]) -> Iterator[list[bytes]]:
+    """Spread the words of *elements* over lists that each fit into one command."""
+    words, size = list[bytes](), 0
+    for element in elements:
+        if size >= _PART_BYTES or len(words) >= _PARTS:
+            yield words
+            words, size = [], 0
+        words += element
+        size += sum(map(len, element))
+    yield words
 
 
 def pairs(parts: list[Any]) -> Iterator[tuple[Any, Any]]:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
+from contextlib import aclosing
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -14,8 +15,9 @@ import hiredis
 from quorate.errors import ConfigurationError
 from quorate.redis import rdb
 from quorate.redis.engine.operation import DATABASES
-from quorate.redis.migration.fetching import Skip, dump_of_libraries, fetch, libraries_in, refuse
-from quorate.redis.migration.place import MovingFailed, Place, ask, sizes
+from quorate.redis.migration.fetching import Skip, dump_of_libraries, fetch, has_field_deadlines, libraries_in, refuse
+from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, ask, sizes
+from quorate.redis.rdb.objects import EXPIRING_FIELDS
 from quorate.redis.rdb.payload import KNOWN, version_of
 
 BATCH_BYTES: Final = 64 << 10
@@ -45,12 +47,30 @@ class Reading(NamedTuple):
     origin: Place | Path
     skip: Skip = refuse
     """Called for each item that cannot be migrated. Such items are in no batch."""
+    why_no_field_deadlines: str = ""
+    """Why the target cannot keep fields that expire, or empty if it can."""
 
-    def batches(self) -> AsyncIterator[Batch]:
+    async def for_target(self, target: Place) -> Reading:
+        """Return a reading that also skips what *target* is too old for."""
+        if await has_field_deadlines(target):
+            return self
+        remedy = "until `quorate upgrade`" if isinstance(target, ClusterPlace) else "before Redis 7.4 or Valkey 9"
+        return self._replace(why_no_field_deadlines=f"{EXPIRING_FIELDS}, which {target.name} cannot keep {remedy}")
+
+    async def batches(self) -> AsyncIterator[Batch]:
         """Iterate over the whole source from the beginning."""
-        if isinstance(self.origin, Path):
-            return _read_file(self.origin, self.skip)
-        return _read_place(self.origin, self.skip)
+        origin, skip = self.origin, self.skip
+        async with aclosing(
+            _read_file(origin, skip) if isinstance(origin, Path) else _read_place(origin, skip)
+        ) as read:
+            async for batch in read:
+                yield batch._replace(items=[*filter(self._fits, batch.items)]) if self.why_no_field_deadlines else batch
+
+    def _fits(self, item: rdb.Key | rdb.Library) -> bool:
+        if not (isinstance(item, rdb.Key) and isinstance(item.value, rdb.Hash) and item.value.deadlines):
+            return True
+        self.skip(rdb.Skipped(item.database, item.name, self.why_no_field_deadlines, item.deadline))
+        return False
 
 
 async def read_all(reading: Reading, tell: Callable[[int, float], None]) -> None:
@@ -85,7 +105,7 @@ def _items_in(source: rdb.Source, skip: Skip) -> Iterator[rdb.Key | rdb.Library]
             yield item
 
 
-async def _read_file(path: Path, skip: Skip) -> AsyncIterator[Batch]:
+async def _read_file(path: Path, skip: Skip) -> AsyncGenerator[Batch, None]:
     try:
         with path.open("rb") as file:
             whole = max(path.stat().st_size, 1)
@@ -117,7 +137,7 @@ def _belongs_elsewhere(item: rdb.Key | rdb.Library, other: rdb.Key | rdb.Library
     return database != (other.database if isinstance(other, rdb.Key) else None)
 
 
-async def _read_place(place: Place, skip: Skip) -> AsyncIterator[Batch]:
+async def _read_place(place: Place, skip: Skip) -> AsyncGenerator[Batch, None]:
     payload = await dump_of_libraries(place, skip)
     is_newer = version_of(payload) not in KNOWN
     libraries = [rdb.Library(code) for code in libraries_in(payload)]

@@ -1,11 +1,12 @@
-"""Writes keys and functions with ordinary commands, which every version of Redis knows.
+"""Writes keys and functions with ordinary commands. Only fields that expire need a recent version of Redis.
 
 A large collection takes several of them, so that no command is too large."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
+from itertools import groupby
 from typing import Any, Final
 
 import hiredis
@@ -14,13 +15,11 @@ from quorate.redis import rdb
 from quorate.redis.engine.commands.hyperloglog import dense_form, is_sparse
 from quorate.redis.migration.fetching import Skip, refuse
 from quorate.redis.migration.omissions import RefusedLibrary
+from quorate.redis.migration.pieces import in_groups
 from quorate.redis.migration.place import ClusterPlace, Command, MovingFailed, Place
 from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading, size_of
 from quorate.redis.migration.stream_commands import commands_for_stream
 
-_PARTS: Final = 1000
-_PART_BYTES: Final = 32 << 10
-"""Approximate limits on the argument count and the size of one command."""
 _AROUND_A_WORD: Final = 6
 """Overhead counted per argument, so that the number of empty elements in an operation is bounded too."""
 _BYTES_IN_PROGRESS: Final = 4 << 20
@@ -35,8 +34,9 @@ def commands_for(key: rdb.Key) -> Iterator[list[bytes]]:
             yield from _added(b"RPUSH", name, [(element,) for element in elements])
         case rdb.Set(members):
             yield from _added(b"SADD", name, [(member,) for member in members])
-        case rdb.Hash(fields):
+        case rdb.Hash(fields, deadlines):
             yield from _added(b"HSET", name, fields.items())
+            yield from _expiring(name, deadlines)
         case rdb.SortedSet(scores):
             yield from _added(b"ZADD", name, [(repr(score).encode(), member) for member, score in scores.items()])
         case rdb.Stream() as stream if size_of(stream) > BATCH_BYTES:
@@ -51,14 +51,13 @@ def commands_for(key: rdb.Key) -> Iterator[list[bytes]]:
 
 def _added(verb: bytes, name: bytes, parts: Iterable[tuple[bytes, ...]]) -> Iterator[list[bytes]]:
     yield [b"DEL", name]
-    command, size = [verb, name], 0
-    for part in parts:
-        if size >= _PART_BYTES or len(command) >= _PARTS:
-            yield command
-            command, size = [verb, name], 0
-        command += part
-        size += sum(map(len, part))
-    yield command
+    yield from ([verb, name, *words] for words in in_groups(parts))
+
+
+def _expiring(name: bytes, deadlines: Mapping[bytes, int]) -> Iterator[list[bytes]]:
+    for deadline, fields in groupby(sorted(deadlines, key=deadlines.__getitem__), deadlines.__getitem__):
+        for some in in_groups(zip(fields)):
+            yield [b"HPEXPIREAT", name, b"%d" % deadline, b"FIELDS", b"%d" % len(some), *some]
 
 
 async def write_batch(place: Place, batch: Batch, skip: Skip = refuse) -> None:

@@ -1,7 +1,8 @@
 """Reads and writes RDB, the format of Redis snapshots and DUMP payloads.
 
 Data from Redis up to 8.8 and Valkey up to 9.1 is either read or reported as `Unsupported`. The output is readable by
-Redis 7.0 and later, and by Valkey. This package is independent of the service and the cluster. To read a file:
+Redis 7.0 and later, and by Valkey; with fields that expire, by Redis 7.4 and later. This package is independent of the
+service and the cluster. To read a file:
 
     with open("dump.rdb", "rb") as file:
         for item in read_snapshot(Source(more=file.read)):

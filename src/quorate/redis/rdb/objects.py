@@ -14,12 +14,13 @@ from quorate.redis.rdb.foreign import pass_array, pass_module_data
 from quorate.redis.rdb.packed import read_integers, read_listpack, read_ziplist, read_zipmap, text_of
 from quorate.redis.rdb.source import Element, MalformedData, Source, UnknownForm, Unsupported
 from quorate.redis.rdb.streams import read_stream, write_stream
-from quorate.redis.rdb.values import Hash, List, Set, SortedSet, Stream, Value
+from quorate.redis.rdb.values import LATEST_FIELD_DEADLINE, Hash, List, Set, SortedSet, Stream, Value
 from quorate.redis.rdb.writing import write_length, write_string
 
-STRING, LIST, SET, HASH, SORTED_SET, STREAM = 0, 1, 2, 4, 5, 19
+STRING, LIST, SET, HASH, SORTED_SET, STREAM, EXPIRING_HASH = 0, 1, 2, 4, 5, 19, 24
 """The RDB type bytes used for writing."""
 _double: Final = Struct("<d")
+_time: Final = Struct("<q")
 _SPECIAL_SCORES: Final = {253: math.nan, 254: math.inf, 255: -math.inf}
 _PLAIN_NODE: Final = 1
 EXPIRING_FIELDS: Final = "a hash with fields that expire"
@@ -65,29 +66,32 @@ def _read_nodes(source: Source) -> List:
     return List(elements)
 
 
-def _lasting(rows: list[tuple[bytes, bytes, bool]]) -> Hash:
-    """Build a hash from (field, value, expires) rows. Raises Unsupported if any field expires."""
-    if any(expires for _, _, expires in rows):
+def _timed_hash(source: Source, rows: list[tuple[bytes, bytes, bytes | int | None]]) -> Hash:
+    """Build a hash from rows of field, value, and expiry time or None. Valkey allows later times than Redis."""
+    if not source.has_field_deadlines and any(time is not None for _, _, time in rows):
         raise Unsupported(EXPIRING_FIELDS)
-    return Hash({name: text for name, text, _ in rows})
+    deadlines = {name: min(max(int(time), 1), LATEST_FIELD_DEADLINE) for name, _, time in rows if time is not None}
+    return Hash({name: text for name, text, _ in rows}, deadlines)
 
 
 def _hash_with_times(source: Source, head: int) -> Hash:
-    """Read a hash with per-field expiry: skip *head* bytes, then read (expiry or 0, field, value) triples."""
-    source.take(head)
+    """Read (time or 0, field, value) triples. If *head* bytes give the earliest time, that counts as time 1."""
+    origin = int.from_bytes(source.take(head), "little") - bool(head)
     rows = [(source.length(), source.string(), source.string()) for _ in range(source.length())]
-    return _lasting([(name, text, time != 0) for time, name, text in rows])
+    return _timed_hash(source, [(name, text, origin + time if time else None) for time, name, text in rows])
 
 
 def _packed_hash_with_times(source: Source, head: int) -> Hash:
     source.take(head)
     parts = _unpacked(source, read_listpack)
-    return _lasting(list(zip(parts[::3], parts[1::3], (time != b"0" for time in parts[2::3]), strict=True)))
+    times = (None if time == b"0" else time for time in parts[2::3])
+    return _timed_hash(source, list(zip(parts[::3], parts[1::3], times, strict=True)))
 
 
 def _hash_of_valkey(source: Source) -> Hash:
     """Read a Valkey hash with field expiry. Each value is followed by its time, or -1."""
-    return _lasting([(source.string(), source.string(), source.take(8) != b"\xff" * 8) for _ in range(source.length())])
+    rows = [(source.string(), source.string(), _time.unpack(source.take(8))[0]) for _ in range(source.length())]
+    return _timed_hash(source, [(name, text, None if time == -1 else time) for name, text, time in rows])
 
 
 _READERS: Final[dict[int, Callable[[Source], Value]]] = {
@@ -117,7 +121,7 @@ _READERS: Final[dict[int, Callable[[Source], Value]]] = {
 _LATER_OF_REDIS: Final[dict[int, Callable[[Source], Value]]] = {
     22: lambda source: _hash_with_times(source, 0),
     23: lambda source: _packed_hash_with_times(source, 0),
-    24: lambda source: _hash_with_times(source, 8),
+    EXPIRING_HASH: lambda source: _hash_with_times(source, 8),
     25: lambda source: _packed_hash_with_times(source, 8),
     26: lambda source: read_stream(source, 4),
     27: lambda source: read_stream(source, 5),
@@ -160,8 +164,8 @@ def form_of(value: Value) -> int:
             return LIST
         case Set():
             return SET
-        case Hash():
-            return HASH
+        case Hash(_, deadlines):
+            return EXPIRING_HASH if deadlines else HASH
         case SortedSet():
             return SORTED_SET
         case Stream():
@@ -175,6 +179,11 @@ def write_value(value: Value) -> Iterator[bytes]:
         case List(parts) | Set(parts):
             yield write_length(len(parts))
             yield from map(write_string, parts)
+        case Hash(fields, deadlines) if deadlines:
+            origin = min(deadlines.values()) - 1
+            yield _time.pack(origin + 1) + write_length(len(fields))
+            for name, text in fields.items():
+                yield write_length(deadlines.get(name, origin) - origin) + write_string(name) + write_string(text)
         case Hash(fields):
             yield write_length(len(fields))
             for name, text in fields.items():

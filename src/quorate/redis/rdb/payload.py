@@ -6,13 +6,15 @@ from collections.abc import Container, Iterable
 from typing import Final
 
 from quorate.redis.rdb.checksum import checksum
-from quorate.redis.rdb.objects import form_of, read_value, write_value
+from quorate.redis.rdb.objects import EXPIRING_HASH, form_of, read_value, write_value
 from quorate.redis.rdb.source import MalformedData, Source
 from quorate.redis.rdb.values import Value
 from quorate.redis.rdb.writing import write_string
 
 VERSION: Final = 10
 """The RDB version that is written: that of Redis 7.0. Older servers reject it, though they could read the values."""
+WITH_FIELD_DEADLINES: Final = 12
+"""The RDB version that is written if fields expire: that of Redis 7.4."""
 NEWEST: Final = 14
 """The newest fully known RDB version, that of Redis 8.8."""
 VALKEY: Final = 80
@@ -32,12 +34,14 @@ class WrongChecksum(MalformedData):
 
 def dump(value: Value) -> bytes:
     """Encode *value* as a payload for RESTORE."""
-    return seal(b"".join([bytes([form_of(value)]), *write_value(value)]))
+    form = form_of(value)
+    body = b"".join([bytes([form]), *write_value(value)])
+    return seal(body, WITH_FIELD_DEADLINES if form == EXPIRING_HASH else VERSION)
 
 
-def seal(body: bytes) -> bytes:
+def seal(body: bytes, version: int = VERSION) -> bytes:
     """Append the RDB version and the CRC-64 to *body*, making it a DUMP payload."""
-    data = body + VERSION.to_bytes(2, "little")
+    data = body + version.to_bytes(2, "little")
     return data + checksum(data).to_bytes(8, "little")
 
 

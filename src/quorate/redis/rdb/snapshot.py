@@ -63,7 +63,7 @@ class Skipped(NamedTuple):
     name: bytes | None
     """The key, or None if the record does not belong to one."""
     reason: str
-    """The skipped record's description, such as "a hash with fields that expire"."""
+    """The skipped record's description, such as "a value of the type array"."""
     deadline: int | None = None
 
     def __str__(self) -> str:
@@ -139,11 +139,11 @@ def _skip(source: Source, code: int) -> None:
 
 
 class SnapshotWriter:
-    """Writes an RDB file for Redis 7.0 and later, passing blocks of about a megabyte to *write*."""
+    """Writes a file of an RDB *version*, passing blocks of about a megabyte to *write*."""
 
-    def __init__(self, write: Callable[[bytes], object]) -> None:
+    def __init__(self, write: Callable[[bytes], object], version: int = VERSION) -> None:
         self._write = write
-        self._parts = [_MAGIC + b"%04d" % VERSION]
+        self._parts = [_MAGIC + b"%04d" % version]
         self._size = 0
         self._checksum = 0
         self._database: int | None = None

@@ -65,6 +65,8 @@ class Source:
         self._checksum = 0
         self.steps = 1 << 62
         """The remaining budget, in steps of about half a microsecond. Exceeding it raises TooSlow."""
+        self.has_field_deadlines = True
+        """Whether a hash may have fields that expire. If not, it raises Unsupported."""
 
     def begin_value(self) -> None:
         """Reset the size limits for the next value."""

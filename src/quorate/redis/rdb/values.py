@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import Final, NamedTuple
+
+LATEST_FIELD_DEADLINE: Final = (1 << 46) - 1
+"""The latest expiry time that Redis allows for a field, in Unix milliseconds. It is in the year 4199."""
 
 Identity = tuple[int, int]
 """A stream entry id: a time in milliseconds, and a sequence number."""
@@ -24,6 +29,15 @@ class Hash(NamedTuple):
     """A hash."""
 
     fields: dict[bytes, bytes]
+    deadlines: Mapping[bytes, int] = MappingProxyType({})
+    """The expiry times of the fields that have one, in Unix milliseconds."""
+
+    def after(self, time: int) -> Hash:
+        """Return the hash without the fields that expire at *time* or earlier."""
+        if not self.deadlines:
+            return self
+        fields = {name: text for name, text in self.fields.items() if self.deadlines.get(name, time + 1) > time}
+        return Hash(fields, {name: deadline for name, deadline in self.deadlines.items() if deadline > time})
 
 
 class SortedSet(NamedTuple):

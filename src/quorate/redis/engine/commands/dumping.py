@@ -9,6 +9,7 @@ from quorate import features
 from quorate.redis import rdb
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import Call, Command, Kind
+from quorate.redis.engine.commands.field_expiration import put_hash, with_deadlines
 from quorate.redis.engine.errors import SYNTAX, CommandError
 from quorate.redis.engine.numbers import INTEGER_MAX
 from quorate.redis.engine.paged.large_list import LargeList
@@ -84,7 +85,9 @@ def _stream(plain: rdb.Stream) -> Stream:
 
 
 def _shifted(value: rdb.Value, milliseconds: int) -> rdb.Value:
-    """Convert the times of a stream's consumer groups between Unix time and monotonic time."""
+    """Convert the times of a hash's fields and a stream's consumer groups between Unix time and monotonic time."""
+    if milliseconds and isinstance(value, rdb.Hash):
+        return value._replace(deadlines={name: time + milliseconds for name, time in value.deadlines.items()})
     if not milliseconds or not isinstance(value, rdb.Stream):
         return value
 
@@ -106,7 +109,9 @@ def dump(call: Call, arguments: list[bytes]) -> bytes:
     entry = call.database.find(arguments[1])
     if entry is None:
         return call.dialect.null
-    return bulk(rdb.dump(_shifted(as_plain(entry.value), -call.keyspace.clock.offset)))
+    fields = with_deadlines(call.database, arguments[1])
+    value = as_plain(entry.value) if fields is None else rdb.Hash(dict(fields.items()), fields.deadlines())
+    return bulk(rdb.dump(_shifted(value, -call.keyspace.clock.offset)))
 
 
 def restore(call: Call, arguments: list[bytes]) -> bytes:
@@ -125,16 +130,22 @@ def restore(call: Call, arguments: list[bytes]) -> bytes:
     if deadline > INTEGER_MAX:
         raise CommandError("ERR invalid expire time in 'restore' command")
     value = _value_in(payload, call)
-    if not deadline or deadline > now:
-        call.database.put_computed(key, value, deadline)
-    elif present is not None:
-        call.database.delete(key)
+    if isinstance(value, rdb.Hash):
+        value = value.after(now)
+    if 0 < deadline <= now or (isinstance(value, rdb.Hash) and not value.fields):
+        if present is not None:
+            call.database.delete(key)
+    elif isinstance(value, rdb.Hash) and value.deadlines:
+        put_hash(call, call.database, key, value.fields, value.deadlines, deadline)
+    else:
+        call.database.put_computed(key, from_plain(value), deadline)
     return OK
 
 
 def _read(payload: bytes, call: Call) -> rdb.Value:
     """Decode a DUMP payload. Its cost is not known in advance, so each step is charged, even if it is corrupt."""
     source = open_payload(payload, call.longest_string, KNOWN)
+    source.has_field_deadlines = call.keyspace.clock.state_format >= features.REDIS_7_4
     source.steps = steps = call.work.left // _A_STEP
     try:
         value = value_in(payload, source)
@@ -149,12 +160,12 @@ def _read(payload: bytes, call: Call) -> rdb.Value:
     return value
 
 
-def _value_in(payload: bytes, call: Call) -> object:
+def _value_in(payload: bytes, call: Call) -> rdb.Value:
     longest = call.longest_string
     try:
         if not call.is_counted and open_payload(payload, longest, OF_REDIS).byte() not in _FORMS_OF_FORMAT_2:
             raise rdb.MalformedData
-        return from_plain(_shifted(_read(payload, call), call.keyspace.clock.offset))
+        return _shifted(_read(payload, call), call.keyspace.clock.offset)
     except rdb.WrongChecksum:
         raise CommandError(WRONG_CHECKSUM) from None
     except rdb.TooLarge:

@@ -33,7 +33,7 @@ def deadline_argument(call: Call, text: bytes, time_format: TimeFormat, command:
     """Parse a positive expiry argument into a deadline in monotonic milliseconds."""
     value = integer_argument(text)
     if value <= 0:
-        raise _invalid_time(command)
+        raise invalid_time(command)
     return _deadline(call, value, time_format, command)
 
 
@@ -41,11 +41,11 @@ def _deadline(call: Call, value: int, time_format: TimeFormat, command: str) -> 
     milliseconds = value * time_format.unit
     now = call.keyspace.clock.milliseconds if time_format.relative else call.keyspace.clock.offset
     if not INTEGER_MIN <= milliseconds <= INTEGER_MAX - now:
-        raise _invalid_time(command)
+        raise invalid_time(command)
     return milliseconds + now
 
 
-def _invalid_time(command: str) -> CommandError:
+def invalid_time(command: str) -> CommandError:
     return CommandError(f"ERR invalid expire time in '{command}' command")
 
 
@@ -63,7 +63,7 @@ def _conditions(arguments: list[bytes]) -> set[bytes]:
     return options
 
 
-def _is_wanted(options: set[bytes], present: int, deadline: int) -> bool:
+def is_wanted(options: set[bytes], present: int, deadline: int) -> bool:
     """Whether the options allow replacing the *present* deadline with *deadline*. A *present* of 0 means never."""
     return not (
         (b"NX" in options and present)
@@ -80,7 +80,7 @@ def _expire(name: str, time_format: TimeFormat) -> Handler:
         options = _conditions(arguments[3:])
         deadline = _deadline(call, integer_argument(arguments[2]), time_format, name)
         entry = call.database.find(key)
-        if entry is None or not _is_wanted(options, entry.deadline, deadline):
+        if entry is None or not is_wanted(options, entry.deadline, deadline):
             return ZERO
         if deadline <= call.keyspace.clock.milliseconds:
             call.database.delete(key)
@@ -114,15 +114,16 @@ def persist(call: Call, arguments: list[bytes]) -> bytes:
     return ONE
 
 
-_FORMATS = {
+FORMATS = {
     ("expire", "ttl"): SECONDS,
     ("pexpire", "pttl"): MILLISECONDS,
     ("expireat", "expiretime"): UNIX_SECONDS,
     ("pexpireat", "pexpiretime"): UNIX_MILLISECONDS,
 }
+"""The commands that set and tell a deadline, with their format of time."""
 
 COMMANDS: list[Command] = [
-    *(Command(name, _expire(name, used), -3, Kind.WRITE) for (name, _), used in _FORMATS.items()),
-    *(Command(name, _time_left(used), 2, Kind.READ) for (_, name), used in _FORMATS.items()),
+    *(Command(name, _expire(name, used), -3, Kind.WRITE) for (name, _), used in FORMATS.items()),
+    *(Command(name, _time_left(used), 2, Kind.READ) for (_, name), used in FORMATS.items()),
     Command("persist", persist, 2, Kind.WRITE),
 ]

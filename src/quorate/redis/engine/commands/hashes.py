@@ -14,6 +14,7 @@ from quorate.redis.engine.errors import (
     CommandError,
     wrong_arity,
 )
+from quorate.redis.engine.fields import LiveFields, replace_field
 from quorate.redis.engine.numbers import INTEGER_MAX, INTEGER_MIN, parse_integer, parse_long_double
 from quorate.redis.engine.paged.large_records import LargeHash
 from quorate.redis.engine.reply import EMPTY_ARRAY, OK, ONE, ZERO, array, bulk, bulks, check_room, integer
@@ -156,7 +157,7 @@ def hincrby(call: Call, arguments: list[bytes]) -> bytes:
     value = integer_argument(present, "ERR hash value is not an integer") + increment
     if not INTEGER_MIN <= value <= INTEGER_MAX:
         raise CommandError(OVERFLOW)
-    call.database.change_or_create(key, dict)[field] = b"%d" % value
+    replace_field(call.database.change_or_create(key, dict), field, b"%d" % value)
     return integer(value)
 
 
@@ -172,7 +173,7 @@ def hincrbyfloat(call: Call, arguments: list[bytes]) -> bytes:
     value = add_long_double(present, amount, "ERR hash value is not a float")
     reply = bulk(value)
     call.check_room(reply)
-    call.database.change_or_create(key, dict)[field] = value
+    replace_field(call.database.change_or_create(key, dict), field, value)
     return reply
 
 
@@ -194,8 +195,8 @@ def hrandfield(call: Call, arguments: list[bytes]) -> bytes:
     return bulks(chosen)
 
 
-def _names(fields: Hash | LargeHash) -> list[bytes]:
-    return fields.names if isinstance(fields, LargeHash) else list(fields)
+def _names(fields: Hash | LargeHash | LiveFields) -> list[bytes]:
+    return fields.names if isinstance(fields, (LargeHash, LiveFields)) else list(fields)
 
 
 COMMANDS: list[Command] = [

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from quorate.contract.tracking import UNTRACKED
 from quorate.redis.engine.arguments import range_argument
 from quorate.redis.engine.command import ALL_KEYS, NO_KEYS, TWO_KEYS, Call, Command, Kind
+from quorate.redis.engine.commands.field_expiration import put_hash, with_deadlines
 from quorate.redis.engine.database import Database
 from quorate.redis.engine.errors import (
     DATABASE_OUT_OF_RANGE,
@@ -20,6 +21,7 @@ from quorate.redis.engine.errors import (
 )
 from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.engine.operation import DATABASES
+from quorate.redis.engine.paged.large_records import LargeHash
 from quorate.redis.engine.reply import OK, ONE, ZERO, bulk, bulks, integer
 from quorate.redis.engine.settings import POLICY
 from quorate.redis.engine.sorted_set import SortedSet
@@ -136,7 +138,10 @@ def copy(call: Call, arguments: list[bytes]) -> bytes:
     entry = call.database.find(source)
     if entry is None or (database.find(target) is not None and not replace):
         return ZERO
-    database.put_computed(target, entry.value if type(entry.value) is bytes else entry.value.copy(), entry.deadline)
+    if (fields := with_deadlines(call.database, source)) is not None:
+        put_hash(call, database, target, dict(fields.items()), fields.deadlines(), entry.deadline)
+    else:
+        database.put_computed(target, entry.value if type(entry.value) is bytes else entry.value.copy(), entry.deadline)
     return ONE
 
 
@@ -207,6 +212,8 @@ def _encoding(entry: Entry) -> bytes:
         is_small = len(value) <= _SORTED_SET_LISTPACK_ENTRIES and _are_short(value.scores)
         return b"listpack" if is_small else b"skiplist"
     is_small = len(value) <= _HASH_LISTPACK_ENTRIES and _are_short(value) and _are_short(value.values())
+    if is_small and isinstance(value, LargeHash) and value.deadlines:
+        return b"listpackex"
     return b"listpack" if is_small else b"hashtable"
 
 

@@ -9,7 +9,7 @@ of a checksum of their names. With format 1 of the state, a sorted set is return
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from zlib import crc32
 
 from quorate import features
@@ -17,6 +17,7 @@ from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.database import Database
 from quorate.redis.engine.errors import SYNTAX, CommandError
+from quorate.redis.engine.fields import LiveFields
 from quorate.redis.engine.glob import Matcher, paid_matcher
 from quorate.redis.engine.limits import LONGEST_SCAN_COUNT
 from quorate.redis.engine.reply import array, bulk, bulks, check_room, double_text
@@ -142,12 +143,14 @@ def _backward(size: int, wanted: int, options: _Options) -> tuple[int, int]:
 def hscan(call: Call, arguments: list[bytes]) -> bytes:
     """HSCAN key cursor [MATCH pattern] [COUNT count]"""
     cursor = _cursor_argument(arguments[2])
-    value = call.database.read(arguments[1], dict)
+    value: Any = call.database.read(arguments[1], dict)
     if value is None:
         return _step(0, [])
     options = _options(call, cursor, arguments[3:], b"NOVALUES")
-    start, stop = _backward(len(value), _wanted(call, len(value), options, _STEPS_OF_A_HASH), options)
-    fields = options.selected(between(value, start, stop))
+    stored = value.stored if type(value) is LiveFields else value  # a cursor counts expired fields too
+    start, stop = _backward(len(stored), _wanted(call, len(stored), options, _STEPS_OF_A_HASH), options)
+    fields = between(stored, start, stop)
+    fields = options.selected(fields if stored is value else value.visible(fields))
     return _step(start, [part for field in fields for part in (field, value[field])] if options.has_values else fields)
 
 

@@ -163,7 +163,9 @@ def _memory(call: Call) -> str:
 
 
 def _stats(call: Call) -> str:
-    return _section("Stats", expired_keys=call.keyspace.ended(b"expired"), evicted_keys=call.keyspace.ended(b"evicted"))
+    ended = call.keyspace.ended
+    newer = {} if call.keyspace.clock.state_format < features.REDIS_7_4 else {"expired_subkeys": ended(b"hexpired")}
+    return _section("Stats", expired_keys=ended(b"expired"), evicted_keys=ended(b"evicted"), **newer)
 
 
 def readable(size: int) -> str:
@@ -190,6 +192,8 @@ def _keyspace(call: Call) -> str:
         keys, expiring = database.count()
         if keys:
             facts[f"db{number}"] = f"keys={keys},expires={expiring},avg_ttl=0"
+            if call.keyspace.clock.state_format >= features.REDIS_7_4:
+                facts[f"db{number}"] += f",subexpiry={len(database.expiring.deadlines)}"
     return _section("Keyspace", **facts)
 
 

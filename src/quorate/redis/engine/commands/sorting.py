@@ -101,11 +101,13 @@ def _look_up(call: Call, pattern: bytes, element: bytes) -> bytes | None:
     rest, arrow, field = after.partition(b"->")
     if not (arrow and field):
         rest, field = after, b""
-    entry = call.database.find(before + element + rest)
+    key = before + element + rest
+    entry = call.database.find(key)
     value: Any = None if entry is None else entry.value
     call.work.spend(len(value) if kind_of(value) is bytes else 0)
     if field:
-        return value.get(field) if kind_of(value) is dict else None
+        fields = call.database.read(key, dict) if key in call.database.expiring.deadlines else value
+        return fields.get(field) if fields is not None and kind_of(value) is dict else None
     return value[:] if kind_of(value) is bytes else None
 
 

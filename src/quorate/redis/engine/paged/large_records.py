@@ -6,8 +6,9 @@ by name and by rank exist only in memory.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
+from types import MappingProxyType
 from typing import Any, Final
 
 from sortedcontainers import SortedList
@@ -140,15 +141,27 @@ class Records(Paged):
 
     def _stored(self, count: int) -> tuple[list[Any], list[Any]]:
         """Read the names and the contents of all *count* records from the table."""
-        pages = [self.store.row(self.number, page) for page in range(-(-count // RECORDS_A_PAGE))]
-        names, contents = (list(chain.from_iterable(page[column] for page in pages)) for column in (0, 1))
-        return names, contents
+        return _columns(self._pages(count))
+
+    def _pages(self, count: int) -> list[Any]:
+        return [self.store.row(self.number, page) for page in range(-(-count // RECORDS_A_PAGE))]
+
+
+def _columns(pages: list[Any]) -> tuple[list[Any], list[Any]]:
+    names, contents = (list(chain.from_iterable(page[column] for page in pages)) for column in (0, 1))
+    return names, contents
 
 
 class LargeHash(Records):
-    """A paged hash with the `dict` methods that commands use."""
+    """A paged hash with the `dict` methods that commands use.
+
+    A page has a third column if one of its fields has a deadline. The index, a `SortedList` of (deadline, field),
+    exists only while there are deadlines. Commands use such a hash through `fields.LiveFields`.
+    """
 
     kind = dict
+    deadlines: Mapping[bytes, int] = MappingProxyType({})
+    """The deadlines of the fields that have one. Never iterate: the order may differ between replicas."""
 
     def __iter__(self) -> Iterator[Any]:
         return iter(self.names)
@@ -193,6 +206,38 @@ class LargeHash(Records):
         """Return an unpaged copy."""
         return dict(self.items())
 
+    @property
+    def earliest(self) -> int:
+        """The earliest deadline, or 0 if there is none."""
+        return self.index[0][0] if self.deadlines else 0
+
+    def count_expired(self, now: int) -> int:
+        """Count the fields whose deadline is before *now*."""
+        return self.index.bisect_left((now,)) if 0 < self.earliest < now else 0
+
+    def set_deadline(self, name: bytes, deadline: int) -> None:
+        """Set the deadline of an existing field, or clear it with 0. Clear it before removing the field."""
+        self._note((self._assign_deadline, name, self.deadlines.get(name, 0)), self.positions[name] // RECORDS_A_PAGE)
+        self._assign_deadline(name, deadline)
+
+    def _assign_deadline(self, name: bytes, deadline: int) -> None:
+        if not isinstance(self.deadlines, dict):
+            self.deadlines, self.index = {}, SortedList()
+        if name in self.deadlines:
+            self.index.remove((self.deadlines.pop(name), name))
+        if deadline:
+            self.deadlines[name] = deadline
+            self.index.add((deadline, name))
+        elif not self.deadlines:
+            self.deadlines, self.index = LargeHash.deadlines, None
+
+    def page(self, number: int) -> Any:
+        """Return the columns of a page, or None if it does not exist."""
+        page = super().page(number)
+        if page and self.deadlines and any(deadlines := tuple(self.deadlines.get(name, 0) for name in page[0])):
+            return (*page, deadlines)
+        return page
+
     def _bytes_of(self, name: bytes, contents: bytes) -> int:
         return len(name) + len(contents)
 
@@ -200,8 +245,12 @@ class LargeHash(Records):
         self._fill(list(whole), whole.copy())
 
     def _read(self, head: int) -> None:
-        names, contents = self._stored(head)
+        pages = self._pages(head)
+        names, contents = _columns(pages)
         self._fill(names, dict(zip(names, contents, strict=True)))
+        pairs = [pair for page in pages if len(page) > 2 for pair in zip(page[2], page[0], strict=True) if pair[0]]
+        if pairs:
+            self.deadlines, self.index = {name: deadline for deadline, name in pairs}, SortedList(pairs)
 
 
 class LargeSet(Records, MemberSet):
