@@ -163,7 +163,7 @@ redis-py: $(VENV)/.installed  ## redis-py's own tests against a cluster of four,
 	nice -n 10 $(BIN)/python tools/redis_py.py $(ARGS)
 
 applications: $(VENV)/.installed  ## Celery, BullMQ and others that use Redis, unchanged, while the primary is killed; ARGS="celery bullmq" chooses.
-	@[ "$$CI" != true ] || type -P npm go sidekiq >/dev/null || $(call apt_install,npm golang ruby-sidekiq)
+	@[ "$$CI" != true ] || type -P npm go mvn javac sidekiq >/dev/null || $(call apt_install,npm golang maven default-jdk-headless ruby-sidekiq)
 	@nice -n 10 $(BIN)/python tools/applications/run.py $(ARGS)
 
 .PHONY: nfs-guest packages-for-nfs-guest

@@ -6,6 +6,7 @@ test that fails and is not in `EXCEPTIONS` makes the exit code 1. docs/reference
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 import tarfile
@@ -29,7 +30,17 @@ REQUIREMENTS: Final = (
     "packaging==25.0",
     "hiredis>=3",
 )
-_NAMES: Final = ("commands", "pipeline", "pubsub", "lock", "scripting", "encoding", "connection_pool", "monitor")
+_NAMES: Final = (
+    "commands",
+    "hash",
+    "pipeline",
+    "pubsub",
+    "lock",
+    "scripting",
+    "encoding",
+    "connection_pool",
+    "monitor",
+)
 FILES: Final = (
     *(f"tests/test_{name}.py" for name in (*_NAMES, "multiprocessing")),
     *(f"tests/test_asyncio/test_{name}.py" for name in _NAMES),
@@ -40,9 +51,8 @@ EXCEPTIONS: Final = {
     "test_interrupted_command": "may fail on a busy machine: it waits for an answer for 0.1 seconds",
     "test_lua_script": "MONITOR does not show the commands that a script calls: they run at the replicas",
     "test_memory_stats_unified_responses": "nobody knows the most memory that a replica has used, which it asks for",
-    "test_psync": f"{_ELSEWHERE}: it wants a second server at port 6380",
-    "test_subscriber_mode_rejects_regular_command_after_ssubscribe": f"{_ELSEWHERE}: it wants a Redis Cluster",
     "test_xgroup_create_entriesread": f"{_ELSEWHERE}: it expects an answer of newer versions",
+    "test_xinfo_consumers": "a consumer has no time of its last successful read, which Redis 7.2 shows as `inactive`",
 }
 """Tests that fail, and why."""
 
@@ -78,7 +88,9 @@ def run_tests(port: int, options: list[str]) -> Outcome:
     chosen = options if any("test_" in option for option in options) else [*options, *FILES]
     command = [str(PYTHON), "-m", "pytest", "--redis-url", f"redis://{LOOPBACK}:{port}/0", "--junitxml", str(report)]
     quiet = ["-q", "--capture=fd", "--tb=line", "-p", "no:cacheprovider", "-W", "ignore", "-o", "log_cli=false"]
-    subprocess.run([*command, *quiet, "-m", "not onlycluster and not redismod", *chosen], cwd=SOURCE, check=False)
+    selection = ["-p", "redis_py_plugin", "-m", "not onlycluster and not redismod", *chosen]
+    environment = os.environ | {"PYTHONPATH": str(Path(__file__).resolve().parent)}
+    subprocess.run([*command, *quiet, *selection], cwd=SOURCE, env=environment, check=False)
     cases = list(ElementTree.parse(report).iter("testcase"))
     failed: dict[str, int] = {}
     for case in cases:

@@ -50,6 +50,16 @@ def _install_go(folder: Path, programs: list[Program]) -> None:
         subprocess.run(["go", "build", "-o", os.devnull, str(SCRIPTS / program.script)], cwd=folder, check=True)
 
 
+def _install_java(folder: Path, programs: list[Program]) -> None:
+    """Maven resolves the dependencies of a project, so this writes one."""
+    names = "<groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version>"
+    wanted = (f"<dependency>{names.format(*each.package.split(':'), each.version)}</dependency>" for each in programs)
+    project = f"<modelVersion>4.0.0</modelVersion>{names.format('quorate', 'applications', 1)}"
+    (folder / "pom.xml").write_text(f"<project>{project}<dependencies>{''.join(wanted)}</dependencies></project>")
+    maven = ["mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", f"-DoutputDirectory={folder}"]
+    subprocess.run(maven, cwd=folder, check=True)
+
+
 LANGUAGES: Final = {
     language.name: language
     for language in (
@@ -73,6 +83,13 @@ LANGUAGES: Final = {
             "golang",
             _install_go,
             lambda folder, script: ["go", "run", "-C", str(folder), str(script)],
+        ),
+        Language(
+            "java",
+            ("javac", "mvn"),
+            "maven default-jdk-headless",
+            _install_java,
+            lambda folder, script: ["java", "--class-path", f"{folder}/*", str(script)],
         ),
         Language("ruby", ("ruby", "gem"), "ruby", None, lambda folder, script: ["ruby", str(script)]),
     )

@@ -34,6 +34,8 @@ PROGRAMS: Final = (
     Program("Flask-Limiter", "Flask-Limiter", "4.1.1", "python/flask_limits.py", "its three strategies"),
     Program("django-redis", "django-redis", "7.0.0", "python/django_cache.py", "`incr` and `lock`"),
     Program("redis-py", "redis", "8.2.1", "python/redis_lock.py", "`lock` and `register_script`"),
+    Program("redis-py-cache", "redis", "8.2.1", "python/redis_cache.py", "its cache, with fields that expire"),
+    Program("Jedis", "redis.clients:jedis", "8.0.0", "java/JedisCache.java", "its cache, with fields that expire"),
     Program("ioredis", "ioredis", "6.2.0", "node/ioredis_commands.js", "`defineCommand`, also in a pipeline"),
     Program(
         "go-redis", "github.com/redis/go-redis/v9", "9.24.1", "go/go_redis.go", "scripts, also one that frees a lock"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import hiredis
+import pytest
 
 from quorate.redis.engine.catalogue import COMMANDS
 
@@ -51,7 +52,7 @@ def test_info_says_what_clients_wait_for(new_subject: Any) -> None:
     reply = subject.ask("INFO")
 
     assert reply.startswith(b"=")
-    for line in (b"redis_version:7.0.15", b"loading:0", b"role:master", b"db0:keys=2,expires=1,avg_ttl=0,subexpiry=0"):
+    for line in (b"redis_version:7.4.7", b"loading:0", b"role:master", b"db0:keys=2,expires=1,avg_ttl=0,subexpiry=0"):
         assert b"\r\n%b\r\n" % line in reply
     assert b"db0" not in subject.ask("INFO", "server")
 
@@ -59,3 +60,14 @@ def test_info_says_what_clients_wait_for(new_subject: Any) -> None:
 def test_config_get_selects_settings(subject: Any) -> None:
     assert _parsed(subject.ask("CONFIG", "GET", "save", "APPENDONLY")) == [b"appendonly", b"no", b"save", b""]
     assert b"maxmemory-policy" in subject.ask("CONFIG", "GET", "max*")
+
+
+@pytest.mark.parametrize(("state_format", "version"), [(5, (7, 0, 15)), (6, (7, 4, 7))])
+def test_the_version_follows_the_state_format(new_subject, state_format, version):
+    subject, text = new_subject(state_format=state_format), b"%d.%d.%d" % version
+    asking = "return {redis.REDIS_VERSION, redis.REDIS_VERSION_NUM}"
+    subject.ask("FUNCTION", "LOAD", f"#!lua name=l\nredis.register_function('f', function() {asking} end)")
+
+    assert b"redis_version:%b\r\n" % text in subject.ask("INFO", "server")
+    for words in (("EVAL", asking, 0), ("FCALL", "f", 0)):
+        assert _parsed(subject.ask(*words)) == [text, int.from_bytes(bytes(version))]

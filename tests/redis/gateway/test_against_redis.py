@@ -184,7 +184,8 @@ RAW_TRANSCRIPTS = {
 
 
 def without_numbers_of_the_run(replies: bytes) -> bytes:
-    """The id of the connection, which HELLO tells, is another in each run."""
+    """The id of the connection, which HELLO tells, is another in each run. And the gateway reports a later version."""
+    replies = replies.replace(b"version\r\n$6\r\n7.0.15\r\n", b"version\r\n$5\r\n7.4.7\r\n")
     return re.sub(rb"(\$2\r\nid\r\n):\d+", rb"\1:0", replies)
 
 

@@ -43,7 +43,7 @@ def test_info_has_what_monitoring_reads(client: redis.Redis) -> None:
 
     info = client.info("all")
 
-    assert (info["redis_version"], info["db0"]["keys"], info["connected_clients"] >= 1) == ("7.0.15", 2, True)
+    assert (info["redis_version"], info["db0"]["keys"], info["connected_clients"] >= 1) == ("7.4.7", 2, True)
     assert {"uptime_in_seconds", "tcp_port", "maxclients", "blocked_clients", "used_cpu_user"} <= set(info)
     calls = {name: info[f"cmdstat_{name}"]["calls"] for name in ("mset", "get", "incrby", "multi", "exec", "lpush")}
     assert calls == {"mset": 1, "get": 3, "incrby": 2, "multi": 1, "exec": 1, "lpush": 1}

@@ -1,4 +1,4 @@
-"""A deterministic, replicated Redis: most commands of redis-server 7.0, with the same replies and error messages.
+"""A deterministic, replicated Redis: most commands of redis-server 7.4, with the replies and errors of 7.0.
 
 What differs from a redis-server, on purpose:
 

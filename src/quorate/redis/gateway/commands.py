@@ -18,7 +18,7 @@ from quorate.redis.gateway.listening import UNSUBSCRIBING, answer_pubsub, unsubs
 from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.scanner import Command
 from quorate.redis.gateway.session import Queue, Session
-from quorate.redis.gateway.tools.server_commands import REDIS_VERSION, SERVER_COMMANDS, answer_server_command
+from quorate.redis.gateway.tools.server_commands import SERVER_COMMANDS, answer_server_command
 from quorate.redis.gateway.users import DEFAULT
 
 _WRONG_PASSWORD: Final = replies.error(b"WRONGPASS invalid username-password pair or user is disabled.")
@@ -102,7 +102,7 @@ def _answer_hello(session: Session, roster: Roster, arguments: list[bytes]) -> b
     elif not session.is_authenticated:
         return _HELLO_WITHOUT_AUTH
     session.name, session.protocol = name, protocol
-    return _describe_server(session)
+    return _describe_server(session, roster)
 
 
 def changes_user(command: Command) -> bool:
@@ -118,10 +118,10 @@ def changes_user(command: Command) -> bool:
     return False
 
 
-def _describe_server(session: Session) -> bytes:
+def _describe_server(session: Session, roster: Roster) -> bytes:
     description = {
         b"server": replies.bulk(b"redis"),
-        b"version": replies.bulk(REDIS_VERSION),
+        b"version": replies.bulk(roster.redis_version.encode()),
         b"proto": replies.integer(session.protocol),
         b"id": replies.integer(session.number),
         b"mode": replies.bulk(b"standalone"),

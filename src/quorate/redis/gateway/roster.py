@@ -10,6 +10,7 @@ from hashlib import blake2b
 from typing import NamedTuple
 from typing import Protocol as Interface
 
+from quorate.redis.engine.commands.server import REDIS_VERSION
 from quorate.redis.gateway.listening import Audience
 from quorate.redis.gateway.pause import Pause
 from quorate.redis.gateway.scanner import name_of_command, split_commands
@@ -78,6 +79,8 @@ class Roster:
         self.clock = clock
         self.users = users
         self.cluster = cluster
+        self.redis_version = REDIS_VERSION
+        """The version that the replicas report, which depends on their state format."""
         self.settings = settings or GatewaySettings()
         self.pause = pause or Pause(clock)
         self.journal = Journal(clock, map(str.encode, KNOWN))

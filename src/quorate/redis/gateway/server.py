@@ -16,6 +16,7 @@ from quorate.gateways.ports import Invoker
 from quorate.gateways.traffic import Traffic
 from quorate.host import system
 from quorate.redis.engine.catalogue import SINCE_7_4
+from quorate.redis.engine.commands.server import OLD_REDIS_VERSION, REDIS_VERSION
 from quorate.redis.engine.operation import Change
 from quorate.redis.gateway.client import Client
 from quorate.redis.gateway.express import Express, express_for
@@ -170,6 +171,7 @@ class RespServer:
 
     def follow_format(self, has_7_4: bool) -> None:
         """Note whether the cluster's state format has the commands of Redis 7.4. That is assumed at first."""
+        self.roster.redis_version = REDIS_VERSION if has_7_4 else OLD_REDIS_VERSION
         too_new = frozenset() if has_7_4 else SINCE_7_4
         if too_new != self.limits.scan.too_new:
             self.limits.scan.too_new = too_new

@@ -12,8 +12,8 @@ from quorate.redis.engine.operation import DATABASES
 from quorate.redis.engine.reply import EMPTY_ARRAY, OK, ZERO, array, bulk, bulks, integer
 from quorate.redis.engine.settings import MEMORY, POLICY, parse_settings
 
-REDIS_VERSION = "7.0.15"
-"""The Redis version whose commands, replies and errors are emulated."""
+REDIS_VERSION, OLD_REDIS_VERSION = "7.4.7", "7.0.15"
+"""The Redis version that clients are told, from state format 6 on and before. Scripts have it from the Lua files."""
 
 _LONGEST_ARGUMENT = b"proto-max-bulk-len"
 _SETTINGS = {
@@ -140,7 +140,8 @@ def _section(title: str, **facts: object) -> str:
 
 def _server(call: Call) -> str:
     newer = {} if call.keyspace.clock.state_format < features.EXTENDED_COMMANDS else {"arch_bits": 64}
-    return _section("Server", redis_version=REDIS_VERSION, redis_mode="standalone", server_name="quorate", **newer)
+    version = OLD_REDIS_VERSION if call.keyspace.clock.state_format < features.REDIS_7_4 else REDIS_VERSION
+    return _section("Server", redis_version=version, redis_mode="standalone", server_name="quorate", **newer)
 
 
 def _cluster(call: Call) -> str:

@@ -107,8 +107,11 @@ FORMAT_4: Final = Prices(
     padding=((Op.GETGLOBAL, 2), (Op.TFORLOOP, 4), (Op.NEWTABLE, 12), (Op.CLOSURE, 12)),
     parts=(*_BASE, "string_guards", *_LIBRARIES, "surcharges", "first_key"),
 )
+FORMAT_6: Final = FORMAT_4._replace(parts=(*FORMAT_4.parts, "version"))
 
 
 def prices_in(state_format: int) -> Prices:
     """Return the prices for a state format that meters work (3 or later)."""
+    if state_format >= features.REDIS_7_4:
+        return FORMAT_6
     return FORMAT_4 if state_format >= features.MEASURED_LUA_PRICES else FORMAT_3

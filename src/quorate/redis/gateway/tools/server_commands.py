@@ -17,8 +17,6 @@ from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tools.acl import answer_acl
 from quorate.redis.gateway.tools.latency import answer_latency
 
-REDIS_VERSION: Final = b"7.0.15"
-"""The Redis whose behaviour this gateway follows."""
 _PICTURE: Final = rb"""
       attack at dawn
    o ----------------- o
@@ -124,7 +122,7 @@ def _save(reply: bytes) -> Callable[[Session, Roster, list[bytes]], bytes]:
 
 
 def _lolwut(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    return replies.verbatim(_PICTURE + b"\nRedis ver. %b\n" % REDIS_VERSION, session.protocol)
+    return replies.verbatim(_PICTURE + b"\nRedis ver. %b\n" % roster.redis_version.encode(), session.protocol)
 
 
 def _module(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
