@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from typing import Any
 
 import hiredis
@@ -96,6 +97,15 @@ def test_flushing_makes_readers_forget_everything(connect: Callable[..., Client]
     writer.ask("FLUSHALL")
     while (told := reader.hears()) != FORGOTTEN:
         assert told == [b"invalidate", [b"a"]]  # its own change, which the gateway may tell twice
+
+
+@pytest.mark.parametrize("erasing", ["FLUSHALL", "FLUSHDB", "SWAPDB 0 1"])
+def test_a_flush_at_the_same_gateway_is_announced_before_the_cluster_reports_it(start_gateway, monkeypatch, erasing):
+    monkeypatch.setattr("quorate.redis.gateway.tracking_feed.TrackingFeed.start", lambda _: None)
+    with start_gateway() as gateway, closing(Client(gateway.port)) as reader:
+        for command in ("CLIENT TRACKING ON", "GET a", erasing, "CLIENT ID"):
+            reader.ask(command)
+        assert reader.told == [FORGOTTEN]
 
 
 def test_a_broadcast_is_for_all_keys_with_a_prefix(connect: Callable[..., Client]) -> None:

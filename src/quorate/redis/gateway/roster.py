@@ -199,8 +199,13 @@ class Roster:
     def announce_written(self, session: Session, commands: bytes) -> None:
         """Send invalidations for the keys that a local client's RESP-encoded *commands* may have changed."""
         source = session.tracking.source if session.tracking else b""
-        if any(self.trackers.values()) and (keys := keys_written(commands)):
-            for tracker in self.trackers.values():
+        if not any(self.trackers.values()):
+            return
+        keys, are_all = keys_written(commands)
+        for name, tracker in self.trackers.items():
+            if are_all and name == session.user.name:  # a refused flush must not empty the caches of other users
+                self.announce(tracker, None, is_certain=False)
+            elif keys:
                 self.announce(tracker, keys, source, is_certain=False)
 
     def _invalidate(self, reader: Reader, keys: list[bytes] | None) -> None:

@@ -107,8 +107,9 @@ class Tracker:
         If not *is_certain*, the keys may be unchanged, so only their readers are notified, and no BCAST clients.
         """
         if keys is None:
+            numbers = self._sessions.keys() & (self._sessions if is_certain else set().union(*self._readers.values()))
             self._readers.clear()
-            yield from ((session, None) for session in list(self._sessions.values()))
+            yield from [(self._sessions[number], None) for number in numbers]
             return
         told: dict[int, list[bytes]] = {}
         for key in keys:
@@ -157,9 +158,9 @@ def _keys_read(words: list[bytes]) -> Iterable[bytes]:
     return keys_of(command, words) if is_script or Kind.WRITE not in command.kind else ()
 
 
-def keys_written(commands: bytes) -> list[bytes]:
-    """Return the keys that the RESP-encoded *commands* may have changed."""
-    keys: list[bytes] = []
+def keys_written(commands: bytes) -> tuple[list[bytes], bool]:
+    """Return the keys that the RESP-encoded *commands* name and may have changed, and whether any key may have."""
+    keys, are_all = list[bytes](), False
     for words in words_of(commands):
         try:
             command = command_for(words)
@@ -167,4 +168,5 @@ def keys_written(commands: bytes) -> list[bytes]:
             continue
         if Kind.WRITE in command.kind:
             keys += keys_of(command, words)
-    return keys
+            are_all |= command.name in ("flushall", "flushdb", "swapdb")
+    return keys, are_all
