@@ -36,6 +36,8 @@ const TRACKED_UNTIL: &[u8] = b"tracked until";
 pub struct HotCommands {
     keyspace: Py<PyAny>,
     clock: Py<Clock>,
+    /// The expiry heap of keys: `deadlines.Deadlines`.
+    schedule: Py<PyAny>,
     /// The databases by the numbers that clients know.
     databases: Py<PyList>,
     known: Vec<Known>,
@@ -98,6 +100,7 @@ impl HotCommands {
             whole: whole.unbind(),
             databases: databases.unbind(),
             clock: keyspace.getattr("clock")?.cast_into()?.unbind(),
+            schedule: keyspace.getattr("deadlines")?.unbind(),
             keyspace: keyspace.clone().unbind(),
             largest_reply,
             purged,
@@ -165,6 +168,7 @@ impl HotCommands {
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         visit.call(&self.keyspace)?;
+        visit.call(&self.schedule)?;
         visit.call(&self.go_on)
     }
 }
@@ -259,7 +263,7 @@ impl HotCommands {
 
     /// Whether `Deadlines.purge` may have something to do.
     fn may_have_expired_keys(&self, py: Python<'_>, milliseconds: u64) -> PyResult<bool> {
-        let deadlines = get!(self.keyspace.bind(py), deadlines);
+        let deadlines = self.schedule.bind(py);
         for heap in [get!(deadlines, _heap), get!(deadlines, _old)] {
             if heap.is_truthy()? && field(&heap.get_item(0)?, 0)?.lt(milliseconds)? {
                 return Ok(true);

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate import features
 from quorate.messages.access import STATE_FORMAT
-from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
+from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind, is_arity_right
 from quorate.redis.engine.commands import (
     bitfields,
     bitmaps,
@@ -48,10 +48,11 @@ def command_for(arguments: list[bytes], state_format: int = STATE_FORMAT) -> Com
 
     Gateways call this too, to reject such a command as soon as it is queued after MULTI.
     """
-    command = command_named(arguments[0], state_format)
+    known = _by_bytes if state_format >= features.REDIS_7_4 else _before_7_4  # `command_named`, without a call
+    command = known.get(arguments[0]) or known.get(arguments[0].lower())
     if command is None:
         raise unknown_command(arguments)
-    if not command.accepts(len(arguments)):
+    if not is_arity_right(command.arity, len(arguments)):
         raise wrong_arity(command.name)
     if command.subcommands is None or len(arguments) == 1:
         return command

@@ -33,7 +33,9 @@ _A_PART: Final = 2000
 def has_outgrown(value: Any) -> bool:
     """Whether an unpaged container has grown large enough to be split."""
     kind = type(value)
-    return kind is not bytes and kind in MOST_WHOLE and elements_in(value) > MOST_WHOLE[kind]
+    if kind is bytes or kind not in MOST_WHOLE:
+        return False
+    return (elements_in(value) if kind is Stream else len(value)) > MOST_WHOLE[kind]
 
 
 def elements_in(whole: Any) -> int:

@@ -153,7 +153,7 @@ def hincrby(call: Call, arguments: list[bytes]) -> bytes:
     """HINCRBY key field increment"""
     _, key, field, amount = arguments
     increment = integer_argument(amount)
-    present = _read(call, key).get(field, b"0")
+    present = (call.database.read(key, dict) or {}).get(field, b"0")
     value = integer_argument(present, "ERR hash value is not an integer") + increment
     if not INTEGER_MIN <= value <= INTEGER_MAX:
         raise CommandError(OVERFLOW)
