@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 from functools import partial
@@ -57,7 +58,9 @@ def history(options: Options) -> Rows:
 
 
 def _run(*arguments: str | Path) -> tuple[str, Sample]:
-    done = subprocess.run([sys.executable, "-c", _WITH_USAGE, *arguments], capture_output=True, text=True, check=False)
+    command = [sys.executable, "-c", _WITH_USAGE, *arguments]
+    environment = os.environ | {"PYTHONHASHSEED": "0"}  # or `history` would restart itself, and report nothing
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     if done.returncode:
         raise MeasurementFailed(f"quorate {arguments[0]}: {done.stderr}")
     seconds, kilobytes = map(float, done.stderr.split()[-2:])
