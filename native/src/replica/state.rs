@@ -294,6 +294,7 @@ pub struct State {
     pub scrub_due: i64,
     pub has_doubted: bool,
     pub has_unreached: bool,
+    /// Whether checkpoints are pinned or linger, which `state_transfer.release_pins` has to end.
     pub has_pins: bool,
 }
 

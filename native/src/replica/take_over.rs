@@ -137,7 +137,7 @@ impl Replica {
             scrub_due: read!(get!(core, scrub), due),
             has_doubted: !dict!(core, doubted).is_empty(),
             has_unreached: !dict!(core, unreached).is_empty(),
-            has_pins: !dict!(core, pins).is_empty(),
+            has_pins: !dict!(core, pins).is_empty() || !dict!(get!(core, checkpoints), lingering).is_empty(),
             ..State::default()
         };
         for number in get!(core, touched).cast::<PySet>()?.iter() {
