@@ -361,8 +361,9 @@ class Judge:
         assert len({voter for voter, _ in dots}) == len(dots), f"a replica has two dots: {ballot}"
         assert {tuple(dot) for dot in dots} <= self.votes(ballot, now), f"a dot for a vote that never came: {ballot}"
         self.ticks += ballot["tick"]
+        vouched = {ballot["view"] % self.n} if kind == "prepare" else set()  # PP-7: the backups stand for the primary
         if ballot["tick"]:
-            before = {voter for voter, _ in self.votes(ballot, ballot["tickAt"] + 1)}
+            before = {voter for voter, _ in self.votes(ballot, ballot["tickAt"] + 1)} | vouched
             needed = self.header["answers"] if kind == "reply" else self.quorum
             assert len(before) >= needed, f"a tick stands before the vote that earns it: {ballot}"
         most = max(sum(digest == other for _, other in dots) for _, digest in dots)
@@ -379,8 +380,8 @@ class Judge:
         steps = self.did(STEPS[kind], now, by=by, **{key: value for key, value in about.items() if value is not None})
         if ballot["tick"]:
             assert steps, f"a tick for a step that was not taken: {ballot}"
-            matching = sum(digest == steps[0].get("digest", "") for _, digest in dots)
-            assert matching >= self.quorum, f"a tick for too few votes: {ballot}"
+            matching = {voter for voter, digest in dots if digest == steps[0].get("digest", "")}
+            assert len(matching | vouched) >= self.quorum, f"a tick for too few votes: {ballot}"
         elif kind in ("prepare", "commit"):
             assert not steps, f"no tick for a step that was taken: {ballot}"
 

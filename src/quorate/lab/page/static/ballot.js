@@ -25,9 +25,11 @@ export class Ballot {
     const matching = (among) => among.filter((vote) => vote.digest === digest);
     // A node that dropped a sender's first vote, for example because it came too early, has counted a later one.
     if (step && matching(votes).length < this.needed) votes = oneOfEach([...matching(heard), ...heard]);
-    const count = matching(votes).length;
+    // PP-7: the PREPAREs of f + 1 backups stand for a proposal that has not come.
+    const lacksProposal = this.kind === "prepare" && Boolean(step) && !matching(votes).some((vote) => vote.isProposal);
+    const count = matching(votes).length + Number(lacksProposal);
     const ignored = oneOfEach([...votes, ...this.ignored.filter(({ t }) => t <= now)]).slice(votes.length);
-    return { votes, ignored, digest, count, isDone: Boolean(step) && count >= this.needed };
+    return { votes, ignored, digest, count, lacksProposal, isDone: Boolean(step) && count >= this.needed };
   }
 
   // The proposal that the replica holds. Only votes for that one can take it further.

@@ -183,7 +183,8 @@ function* agreeing(run, round) {
 
 // The ballot of the first honest node that had enough votes.
 function firstDone(run, { ballots }, kind) {
-  const done = ballots.filter((each) => each.kind === kind && each.step && each.at(each.step.t).isDone);
+  const hasQuorum = ({ isDone, lacksProposal }) => isDone && !lacksProposal;
+  const done = ballots.filter((each) => each.kind === kind && each.step && hasQuorum(each.at(each.step.t)));
   return done.filter(({ by, step }) => run.isHonest(by, step.t)).sort((a, b) => a.step.t - b.step.t)[0];
 }
 

@@ -104,7 +104,7 @@ function explainClients(run) {
 
 function explainBallot(run, ballot, now) {
   const { kind, by, number, view, needed } = ballot;
-  const { votes, ignored, count, isDone } = ballot.at(now);
+  const { votes, ignored, count, lacksProposal, isDone } = ballot.at(now);
   const [why, rule] = {
     prepare: [
       `Prepared takes ${needed} votes for the proposal that it holds for number ${number}: the primary's PRE-PREPARE, and PREPAREs of backups.`,
@@ -126,6 +126,7 @@ function explainBallot(run, ballot, now) {
   const enough = kind === "reply" ? ["Enough replies", tooFew] : ["A quorum", "No quorum"];
   const facts = votes.map((vote) => [vote.from === by ? "itself" : `replica ${vote.from}`, said(vote)]);
   for (const { from } of ignored) facts.push([`replica ${from}`, "ignored: it came after this view was left"]);
+  if (lacksProposal) facts.push(["the proposal", "did not come: the PREPAREs of f + 1 backups stand for it (PP-7)"]);
   if (isDone && ballot.step.isFalse) facts.push(["result", "false: no honest replica gave it"]);
   return { title: `${enough[count >= needed ? 0 : 1]} at ${nameOf(run, by)}`, why, rule, facts };
 }
