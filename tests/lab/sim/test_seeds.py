@@ -121,7 +121,7 @@ def test_every_network_and_every_trouble_is_drawn() -> None:
 @pytest.mark.long
 def test_all_that_can_befall_a_disk_does_and_what_was_lost_is_recovered() -> None:
     on_disks = {"lost tail", "torn write", "bit rot", "state rot", "slow sync", "full disk"}
-    wanted = {*on_disks, "backup", "recovery", "read", "read that had to be ordered"}
+    wanted = {*on_disks, "backup", "restore", "recovery", "read", "read that had to be ordered"}
     happened = set[str]()
     for seed in range(100, 150):
         happened |= set(run_seed(seed, Campaign("crashes", defaults=False)).outcome.happened)
