@@ -153,6 +153,10 @@ def test_the_upgrade_brings_redis_7_4_to_a_running_gateway(start_cluster, helper
         writer.hset("h", mapping={"brief": 1, "lasting": 2})
         with pytest.raises(redis.ResponseError, match="quorate upgrade"):
             writer.hexpire("h", 1, "brief")
+        assert (
+            helpers.quorate("redis", "export", f"redis://127.0.0.1:{port}/", str(directory), "--replace").returncode
+            == 0
+        )
         with caching(cache_config=CacheConfig()) as reader, pytest.raises(redis.ConnectionError, match=r"7\.4"):
             reader.hgetall("h")
 

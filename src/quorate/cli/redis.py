@@ -283,6 +283,8 @@ def _print(comparison: Comparison, tracker: CopyProgress, seconds: float) -> Non
         say("\n".join([f"{counted(tracker.skipped.count, 'item')} skipped:", *tracker.skipped.lines()]))
     if comparison.expired:
         say(f"{counted(comparison.expired, 'key')} had expired by then")
+    if comparison.expired_fields:
+        say(f"{counted(comparison.expired_fields, 'field')} of the copied hashes had expired by then")
     if comparison.missing_libraries:
         say(f"{_libraries(comparison.missing_libraries)} differ")
     if comparison.different:
@@ -296,6 +298,7 @@ def _as_object(comparison: Comparison, tracker: CopyProgress, seconds: float) ->
         "keys": tracker.copied,
         "libraries": comparison.libraries,
         "expired": comparison.expired,
+        "expired_fields": comparison.expired_fields,
         "different": comparison.different,
         "missing_libraries": comparison.missing_libraries,
         "examples": [

@@ -272,6 +272,7 @@ def test_a_comparison_looks_at_the_deadlines_of_fields(copy, is_equal):
     comparison.add(rdb.Key(0, b"h", source), rdb.Key(0, b"h", rdb.Hash({b"a": b"", b"b": b""}, copy)))
     comparison.add(rdb.Key(0, b"gone", rdb.Hash({b"a": b""}, {b"a": 5})), None)
     assert (comparison.is_equal, comparison.expired) == (is_equal, 1)
+    assert comparison.expired_fields == int(is_equal)
 
 
 def test_a_batch_may_need_more_than_one_budget_of_work(oracle: Any, redis_port: int, subject: Any) -> None:

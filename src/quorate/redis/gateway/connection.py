@@ -87,6 +87,8 @@ OUTPUT_BYTES_MAX: Final = 1 << 20
 _TOO_OLD: Final = replies.error(
     b"ERR quorate: the replicated state has an old format, in which this is not possible: run `quorate upgrade`"
 )
+_TOO_NEW: Final = replies.error(b"ERR unknown command in this format of the replicated state: run `quorate upgrade`")
+"""It begins as Redis' own error does, by which programs find out what a server can do."""
 _RULES_CHANGED: Final = replies.error(b"NOPERM the rules of this user have changed since the script was sent")
 
 
@@ -401,7 +403,7 @@ class Connection:
         if error is None and not self.session.is_authenticated and command.name not in BEFORE_AUTH:
             error = NOT_AUTHENTICATED
         if error is None and command.name in self._limits.too_new:
-            error = _TOO_OLD
+            error = _TOO_NEW
         if error is None and self.session.user.rules is not None:
             error = self._roster.refusal(self.session, command.arguments())
         if error is None and queue is not None:

@@ -34,6 +34,8 @@ class Comparison:
         self.keys = 0
         self.expired = 0
         """Number of keys that are missing because they have expired."""
+        self.expired_fields = 0
+        """Number of fields that are missing from the other keys for that reason."""
         self.libraries = 0
         self.missing_libraries = 0
         self.different = 0
@@ -48,6 +50,7 @@ class Comparison:
     def add(self, key: rdb.Key, other: rdb.Key | None) -> None:
         """Compare a source key with its copy *other*, which is None if the target lacks it."""
         now = time.time_ns() // 1_000_000
+        expired_fields = _fields_of(key) - _fields_of(other)
         key = _without_fields_until(key, now + _TOLERANCE)
         other = other and _without_fields_until(other, now + _TOLERANCE)
         has_run_out = isinstance(key.value, rdb.Hash) and not key.value.fields
@@ -58,6 +61,12 @@ class Comparison:
         if other is None or not are_equal(key, other):
             self.different += 1
             self.examples += [Difference(key.database, key.name)][: _NAMES_MAX - len(self.examples)]
+        else:
+            self.expired_fields += max(0, expired_fields)
+
+
+def _fields_of(key: rdb.Key | None) -> int:
+    return len(key.value.fields) if key is not None and isinstance(key.value, rdb.Hash) else 0
 
 
 def _without_fields_until(key: rdb.Key, time: int) -> rdb.Key:
