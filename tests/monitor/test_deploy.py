@@ -57,8 +57,12 @@ def test_systemd_accepts_the_units_and_finds_them_confined(name: str, tmp_path: 
 
 
 @pytest.mark.long
-def test_compose_accepts_its_file() -> None:
-    tool("docker-compose", "--file", DEPLOY / "container/compose.yaml", "config", "--quiet")
+def test_compose_accepts_its_file(tmp_path) -> None:
+    file = DEPLOY / "container/compose.yaml"
+    if tool("docker-compose", "version", "--short").startswith("1."):  # Debian 12's, which knows no project name
+        file = Path(shutil.copy(file, tmp_path))
+        file.write_text(file.read_text().replace("\nname: quorate\n", "\n"))
+    tool("docker-compose", "--file", file, "--project-directory", DEPLOY / "container", "config", "--quiet")
 
 
 @pytest.mark.long
