@@ -15,8 +15,9 @@ from quorate.client.sync import connect_sync
 from quorate.config import new_settings
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.local.addresses import free_ports
+from quorate.messages.records import CheckpointRecord, StableRecord
 from quorate.redis.tools import redis_operation
-from quorate.runtime.disk.durability import storage_of
+from quorate.runtime.disk.durability import find, storage_of
 from quorate.storage import log_file
 from support.crashes import flip, kill, start
 from support.samples import long_except, short_and_long
@@ -261,6 +262,29 @@ def test_a_state_that_rotted_is_fetched(helpers: Any, directory: Path, replicas:
     await_recovery(helpers, directory)
     fill(directory)
     await_equal_states(helpers, directory)
+
+
+def test_a_state_that_has_lost_pages_of_a_large_value_is_fetched(helpers, directory, replicas):
+    await_recovery(helpers, directory)
+    with connect_sync(directory / "client") as client:
+        for part in range(4):
+            client.invoke(redis_operation([b"RPUSH", b"list", *[bytes([part]) * 200] * 1000]))
+    fill(directory)
+    await_equal_states(helpers, directory)
+    kill(replicas[1])
+    for path in storage_of(load_replica(directory / "replica-1")).glob("state-*.log"):
+        flip(path, path.read_bytes().rindex(bytes([1]) * 200))
+
+    replica = start(helpers, directory, 1)
+    fill(directory)
+    await_equal_states(helpers, directory)
+
+    kill(replica, replicas[0], replicas[2], replicas[3])
+    found = find(load_replica(directory / "replica-1"))
+    found.keeper.close()
+    stable = next(record for record in found.records if isinstance(record, StableRecord)).sequence_number
+    taken = {one.sequence_number: one for one in found.records if isinstance(one, CheckpointRecord)}
+    assert found.service.digest(stable) == taken[stable].service_digest
 
 
 def test_a_newer_format_is_refused(helpers: Any, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:

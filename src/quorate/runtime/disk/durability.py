@@ -16,7 +16,6 @@ from quorate.errors import ConfigurationError, InvariantViolation, StorageDamage
 from quorate.folders.folder import ReplicaFolder
 from quorate.host.folder_sync import make_folder, sync_folder
 from quorate.messages.records import KeyRecord, Record, RecoveryRecord, StableRecord
-from quorate.messages.tree import Path as TreePath
 from quorate.net.framing import frame_bytes_max_of
 from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.changed_settings import refuse_unsafe_changes, stored_in
@@ -43,7 +42,7 @@ from quorate.storage.compiled_votes import CompiledJournal
 from quorate.storage.conditions import Conditions, read_conditions
 from quorate.storage.log_file import Owner
 from quorate.storage.memory import MemoryJournal
-from quorate.storage.state import StateLog
+from quorate.storage.state import Loaded, StateLog
 from quorate.storage.votes import VOTES_FILE, FileJournal
 from quorate.store import lmdb_engine
 
@@ -177,16 +176,22 @@ def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Fo
     stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
     loaded = states.load(stable)
     if stable:
-        _begin_with(kept, stable, loaded.leaves, keeper)
+        _begin_with(kept, stable, loaded, keeper)
     return Found(kept, records, lost, loaded.damage if stable or lost is None else None, keeper, found.conditions)
 
 
-def _begin_with(kept: DurableService, stable: int, leaves: dict[TreePath, bytes], keeper: DiskWriter) -> None:
+def _begin_with(kept: DurableService, stable: int, loaded: Loaded, keeper: DiskWriter) -> None:
     """Load the stored state into the service. Raises ConfigurationError if the service cannot read it, which
     `changed_settings` cannot predict for a user's class."""
+    paths = list(loaded.leaves)
     try:
-        kept.begin(stable, leaves)
-    except InvariantViolation as error:
+        kept.begin(stable, loaded.leaves)
+    except Exception as error:
+        if loaded.damage is not None:  # what is left may refer to what is lost, and the peers have all of it
+            kept.begin_empty(stable, paths)
+            return
+        if not isinstance(error, InvariantViolation):
+            raise
         keeper.close()
         raise ConfigurationError(
             f"the service cannot read the stored state ({error}): if `service` in cluster.toml was changed, set it back"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Future, wait
 from itertools import islice
 from typing import Final
@@ -61,6 +61,12 @@ class DurableService(ServiceWrapper):
         move_into(emptied(self.inner), sequence_number, leaves, self._changed.take)
         self._version = self._frozen = sequence_number
         self._changed.begin(sequence_number, leaves)
+
+    def begin_empty(self, sequence_number: int, stored: Iterable[Path]) -> None:
+        """Begin without the damaged checkpoint *sequence_number*. The next version on disk keeps none of its *stored*
+        leaves."""
+        self.begin(sequence_number, {})
+        self._pieces.append(self._keep(PARTIAL, dict.fromkeys(stored, b"")))
 
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the state. Its digest is known at once only if it is on disk already."""
