@@ -10,6 +10,7 @@ from quorate import native
 from quorate.client.operation_queue import OperationQueue
 from quorate.contract.call_log import CallLog
 from quorate.state.table import Table
+from quorate.storage.state_entries import Replay
 from support.needs import NO_NATIVE
 
 if not native.is_used:
@@ -19,7 +20,7 @@ import quorate_native
 
 STUB = ast.parse((Path(__file__).parents[2] / "native" / "quorate_native.pyi").read_text())
 CLASSES = [node for node in STUB.body if isinstance(node, ast.ClassDef) and hasattr(quorate_native, node.name)]
-TWINS = {"CallLog": CallLog, "OperationQueue": OperationQueue, "Table": Table}
+TWINS = {"CallLog": CallLog, "OperationQueue": OperationQueue, "Replay": Replay, "Table": Table}
 """The stub says that these are like the Python classes whose work they do."""
 
 

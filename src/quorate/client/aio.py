@@ -113,7 +113,7 @@ class AsyncClient:
         self._mailbox = self._make_mailbox()
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
-        self._coalescer.distance, self._coalescer.complain = self._distance, self.inspections.complain
+        self._coalescer.distance = self._distance
         self._receipts = Receipts(configuration, self._make_solo_session, self.inspections, reach)
         reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing, self._may_probe)
         self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self.inspections.ask)
@@ -505,8 +505,8 @@ class AsyncClient:
         self._replicas.switchboard.work(rest)
 
     def _take_in(self, for_requests: ForRequests | None, for_reads: ForReads | None) -> None:
-        if for_requests is not None:
-            self._coalescer.take_in(*for_requests)
+        if for_requests is not None and (outvoted := self._coalescer.take_in(*for_requests)):
+            self.inspections.complain(outvoted)
         if for_reads is not None:
             self._queries.take_in(*for_reads)
 
@@ -528,7 +528,7 @@ class AsyncClient:
         if isinstance(message, Reply):
             if self._coalescer.audit.awaits(message):
                 self._authenticator.open(frame)
-                self._coalescer.receive_audited(message)
+                self.inspections.complain(self._coalescer.audit.receive(message))
             if self._coalescer.awaits(message):
                 verified = self._authenticator.open(frame)
                 assert isinstance(verified, Reply)

@@ -125,8 +125,6 @@ class Coalescer:
         self.launch: Launch | None = None
         """The native sender, which also delivers results to callers. If None, Python does both."""
         self.distance: Distance | None = None
-        self.complain: Callable[[set[int]], None] = lambda outvoted: None
-        """Reports the replicas that an audit has found to contradict the quorum."""
         self._limits = limits
         self._reach = reach
         """Reports the connected replicas, for timeout messages."""
@@ -139,8 +137,7 @@ class Coalescer:
         self._dispatch_handle: asyncio.Handle | None = None
         self.advice = Advice(configuration.replica_count)
         self.audit = Audit(configuration.replica_count, microseconds_now())
-        self._gathering = Gathering()
-        self._linger = Linger()
+        self._gathering, self._linger = Gathering(), Linger()
         self._do_writes_wait = False
         self._moved_at = 0
         """Time at which a request last started or completed."""
@@ -237,10 +234,6 @@ class Coalescer:
             if awaited:
                 self._settle(lane, now)
 
-    def receive_audited(self, reply: Reply) -> None:
-        """Process a verified reply to the audited request."""
-        self.complain(self.audit.receive(reply))
-
     def take_in(
         self,
         answered: Sequence[int],
@@ -248,15 +241,14 @@ class Coalescer:
         decisions: Sequence[Decision],
         replies: Sequence[Reply],
         disputed: Sequence[Reply] = (),
-    ) -> None:
+    ) -> set[int]:
         """Process the native extension's findings about received replies (`Mailbox.take`).
 
         *answered* lists the sessions whose results it has delivered, and *lacking* those that have only an agreed
         digest. *decisions* are agreed outcomes for Python to handle, and *replies* are left for Python to count.
-        *disputed* are replies to the audited request that are not all alike.
+        *disputed* are differing replies to the audited request. Return the replicas that are newly outvoted.
         """
-        for reply in filter(self.audit.awaits, disputed):
-            self.receive_audited(reply)
+        outvoted = {replica for reply in disputed if self.audit.awaits(reply) for replica in self.audit.receive(reply)}
         now = microseconds_now()
         for lane in self._lanes:
             if lane.number in answered:
@@ -274,6 +266,7 @@ class Coalescer:
                     self._settle(lane, now)
         if replies:
             self.receive(*replies)
+        return outvoted
 
     def recall(self) -> None:
         """Move the tracking of all pending requests, with their replies so far, from the native extension to Python."""
