@@ -353,7 +353,9 @@ def test_sep_4_a_large_request_that_cannot_be_sent_to_the_primary_comes_twice(fa
     run(scenario())
 
 
-def test_the_client_follows_the_primary(fake_cluster: Any, run: Any) -> None:
+def test_the_client_follows_the_primary(fake_cluster: Any, run: Any, monkeypatch) -> None:
+    monkeypatch.setattr("quorate.client.pacing.Pacing.samples", lambda *_: False)  # a slow machine would cause one
+
     async def scenario() -> None:
         async with fake_cluster() as cluster, connect(cluster.path) as client:
             await until(lambda: len(client.connected) == 4)

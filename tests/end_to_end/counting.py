@@ -53,7 +53,7 @@ class Counting:
         """Wait for some more increments."""
         wanted = len(self.calls) + 10
         eventually(lambda: self.failures or len(self.calls) >= wanted, "more increments", 60)
-        assert not self.failures, self.failures
+        assert not self.failures, list(map(str, self.failures))
 
     def __exit__(self, kind: object, *_: object) -> None:
         self._stop.set()
@@ -64,7 +64,7 @@ class Counting:
 
     def _judge(self) -> None:
         """The results give the only order that can explain them. It has to agree with the clock."""
-        assert not self.failures, self.failures
+        assert not self.failures, list(map(str, self.failures))
         calls = sorted(self.calls)
         assert [call.value for call in calls] == list(range(1, len(calls) + 1))
         latest_start = 0.0

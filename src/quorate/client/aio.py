@@ -485,6 +485,7 @@ class AsyncClient:
             solo.link_changed(replica_id)
         if replica_id in self.connected:
             self._pacing.link_opened()
+            self._coalescer.link_opened(replica_id)
             self._awaits.send_again(replica_id)
 
     def _receive_from_links(self, frames_max: int) -> list[tuple[int, list[bytes]]]:

@@ -42,7 +42,7 @@ from quorate.errors import (
     RequestFailed,
     RequestRefused,
 )
-from quorate.messages.protocol import Outcome, Reply
+from quorate.messages.protocol import SEPARATE_BYTES, Outcome, Reply
 from quorate.net.alarm import Alarm, microseconds_now
 
 if TYPE_CHECKING:
@@ -284,6 +284,13 @@ class Coalescer:
         for lane in self._lanes:
             lane.session.link_changed(replica_id, now)
             self._settle(lane, now)
+
+    def link_opened(self, replica_id: int) -> None:
+        """Repeat small requests to a replica that may have executed them while it had no link for its reply."""
+        for lane in self._lanes:
+            frame = lane.session.unanswered_by(replica_id)
+            if frame and len(frame) <= SEPARATE_BYTES:
+                self._send(replica_id, frame)
 
     def follow(self, configuration: ClusterConfiguration, mailbox: Mailbox | None) -> None:
         """Switch to a later configuration. Call `recall` first, while the old keys are still in use."""

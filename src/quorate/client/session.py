@@ -179,6 +179,10 @@ class Session:
             return (session, timestamp) == (self._session, self._next_timestamp - 1)
         return outstanding.request.timestamp == timestamp and outstanding.request.session == session
 
+    def unanswered_by(self, replica: int) -> bytes:
+        """The current request's frame, or nothing if this replica has answered it."""
+        return sent.frame if (sent := self._outstanding) and not sent.votes.has_heard(replica) else b""
+
     def explain(self, reach: Reach) -> str:
         """Why the current request has no answer yet (`client.silence`)."""
         votes = None if self._outstanding is None else self._outstanding.votes
@@ -434,8 +438,7 @@ class Session:
         return self._outstanding
 
     def _first_copy(self, step: Step, frame: bytes, now: int) -> SendRequest:
-        """Return the effect for a request's first transmission. It normally goes only to the presumed primary. Large
-        requests (SEP-1), and those that `_goes_to_all` selects, go to all replicas."""
+        """Send a request to the presumed primary, or to all if it is large (SEP-1) or `_goes_to_all` selects it."""
         settings = self._configuration.settings
         is_separate = settings.separate_requests and len(frame) > SEPARATE_BYTES
         if not self._goes_to_all(step, now) and not is_separate:
