@@ -106,7 +106,7 @@ class PathNarrator:
     def execute(self, service: FileService, operation: bytes, context: Context) -> bytes:
         """Execute a call, and note how it changes names."""
         steps: list[_Done] = []
-        service.on_step = lambda _, result, found: steps.append(_Done(result, found, context))
+        service.on_step = lambda result, found: steps.append(_Done(result, found, context))
         answer = service.execute(operation, context)
         self._executed.append((operation, [] if is_refusal(answer) else steps))
         return answer

@@ -27,7 +27,7 @@ from quorate.files.engine.answers import AnswerSlot
 from quorate.files.engine.execution import VOLUME_NAMES, Execution
 from quorate.files.engine.transaction import Transaction
 from quorate.files.protocol import operations
-from quorate.files.protocol.calls import AnyOperation, Call, can_wait, decode_call, encode_answer
+from quorate.files.protocol.calls import Call, can_wait, decode_call, encode_answer
 from quorate.files.protocol.errors import Errno, Refused, need
 from quorate.files.protocol.permits import Restricted, action_of
 from quorate.files.protocol.results import Result
@@ -115,8 +115,8 @@ class FileService(StoreService):
 
     def __init__(self) -> None:
         self.authority = Authority()
-        self.on_step: Callable[[AnyOperation, Result, int], None] | None = None
-        """For a replay: gets each step, its result, and what `FOUND` stands for. The call may still fail."""
+        self.on_step: Callable[[Result, int], None] | None = None
+        """For a replay: gets the result of each step, and what `FOUND` stands for. The call may still fail."""
         tx = Transaction(self.store)
         volumes.provide(tx, volumes.FIRST_VOLUME, now=0)
         tx.commit()
@@ -203,7 +203,7 @@ class FileService(StoreService):
                 self.store.budget[0] -= _STEP_WORK
                 result = HANDLERS[type(step)](run, step)
                 if self.on_step is not None:
-                    self.on_step(step, result, run.found)
+                    self.on_step(result, run.found)
             action = self._permitted_action(run, call)
         except Refused as refusal:
             may_be_delegated = refusal.errno is Errno.EAGAIN  # a delegated lock may be unused
