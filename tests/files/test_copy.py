@@ -17,6 +17,7 @@ from quorate import connect_sync
 from quorate.cli.main import cli
 from quorate.files.client import Files
 from quorate.files.paths.connection import Connection
+from quorate.files.paths.copying import Copy
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Call, Caller
 from quorate.files.protocol.operations import FOUND
@@ -213,6 +214,36 @@ def test_a_database_and_a_journal_from_different_sides_never_meet(source, target
     assert target.described().keys() == {theirs, b"other"}
 
 
+def test_a_journal_stays_away_if_its_database_does_not_fit(source, target, words):
+    source.make(b"i.db-journal")
+    source.write(b"i.db", b"a" * MIB)
+    target.write(b"i.db", b"new")
+    target.run(op.SetVolume(target.name.encode(), MIB // 2, 99))
+    assert "No space left" in run(*words, "/i.db", "--overwrite", code=1).stderr
+    assert b"i.db-journal" not in target.described()
+    target.run(op.SetVolume(target.name.encode(), 9 * MIB, 99))
+    run(*words, "/", "--overwrite")
+    assert target.described() == source.described()
+
+
+def test_a_journal_stays_away_if_its_database_changes_after_the_survey(source, target, words, monkeypatch):
+    def after_a_commit(copy, tasks, copy_all=Copy._all):
+        target.run(op.Write(target.find(b"i.db").inode, 0, b"I"))
+        return copy_all(copy, tasks)
+
+    target.make(b"i.db")
+    source.make(b"i.db-journal", b"i.db", b"other")
+    monkeypatch.setattr(Copy, "_all", after_a_commit)
+    assert json.loads(run(*words, "/", "--json", code=1).stdout)["failures"] == 2
+    assert target.described().keys() == {b"i.db", b"other"}
+
+
+def test_a_file_that_is_only_named_like_a_journal_is_not_excluded(source, target, words):
+    source.make(b"travel/map", b"travel-journal", b"ann/travel-journal")
+    run(*words, "/", "--exclude", "travel")
+    assert target.described().keys() == {b"travel-journal", b"ann", b"ann/travel-journal"}
+
+
 TREE = {b".git/HEAD", b"sub/.git", b"data/i.db", b"data/deep/i.db", b"a[1].txt", b"a1.txt"}
 
 
@@ -341,7 +372,7 @@ def test_equal_files_that_only_the_target_has_joined_are_separated(source, targe
 def test_a_path_brings_its_missing_parents_and_nothing_else(source, target, words):
     source.run(op.MakeDirectory(source.root, b"a", 0o750), op.MakeDirectory(FOUND, b"b"), op.Create(FOUND, b"c"))
     source.run(op.Create(source.find(b"a").inode, b"other"), op.MakeSymlink(source.root, b"link", b"a"))
-    for wrong in ("/a/missing", "/missing/b", "/link/b", "/a/other/x", ""):
+    for wrong in ("/a/missing", "/missing/b", "/link/b", "/a/other/x", "/a/other/", "/a/other/..", "/link/", ""):
         run(*words, wrong, code=2)
     assert not target.described()
     run(*words, "a/./b/")

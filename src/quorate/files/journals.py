@@ -10,5 +10,5 @@ SUFFIXES: Final = (ROLLBACK_SUFFIX, b"-wal", b"-shm")
 
 
 def database_of(name: bytes) -> bytes | None:
-    """Return the name or path of the database whose journal would have this one, if any."""
+    """Return the name of the database whose journal would have this one, if any."""
     return name.rpartition(b"-")[0] or None if name.endswith(SUFFIXES) else None

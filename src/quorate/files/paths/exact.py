@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import partial
 from itertools import zip_longest
 from stat import S_IFMT, S_IMODE, S_ISDIR, S_ISREG
-from typing import Final
+from typing import Final, ParamSpec
 
 from quorate.files.calling import Steps
 from quorate.files.client import refusal
@@ -33,11 +33,14 @@ from quorate.files.protocol.limits import STEPS_MAX
 from quorate.files.protocol.operations import FOUND
 from quorate.files.protocol.results import Named
 
+_Ps = ParamSpec("_Ps")
+
 _NEWER: Final = "The target has a newer version; --overwrite it, or --exclude it along with any lock file"
 _FOREIGN_JOURNAL: Final = "The target has a {} file that would corrupt this version; remove that, or --exclude this"
 _FOREIGN_DATABASE: Final = "This journal would corrupt the target's database, which the source lacks; --exclude it"
+_NO_DATABASE: Final = "The target lacks the version of the database that this journal belongs to; copy that first"
 _NAMES_A_CALL: Final = (STEPS_MAX - 3) // 2
-"""The twins that fit into the call that replaces a file."""
+"""The twins that fit into the call that replaces a file: two steps each, and up to four for the file itself."""
 
 
 class ExactCopy(Copy[Remote]):
@@ -63,6 +66,7 @@ class ExactCopy(Copy[Remote]):
         """The target's entries that are one file on both sides, by the two inodes."""
         self._relinked: set[int] = set()
         """The target's inodes that have gained or lost a name here, which does not make their others newer."""
+        source.locate(path, follow=False)  # `normpath` would hide the errors of `file/` and `missing/..`
         places = [source.locate(b"/")]
         self._parents = places[0], target.locate(b"/")
         """The directories in which `tasks` begin."""
@@ -81,7 +85,7 @@ class ExactCopy(Copy[Remote]):
         for source, target, _ in tasks:
             yield self._survey(source, target.found_again)
         if not tasks[0].source.is_directory:
-            self._or_report()(self._need_matching_journals)(*self._parents, tasks[0].source.name)
+            self._check(self._need_matching_journals, *self._parents, tasks[0].source.name)
         self._wait(until=0)
         if not self.tally.failures:
             yield super()._all(tasks)
@@ -92,36 +96,42 @@ class ExactCopy(Copy[Remote]):
             if (target := find_target()).file is None:
                 return
             self.surveyed += 1
-            self._submit(partial(self._or_report()(self._need_replaceable), source, target))
+            self._check(self._need_replaceable, source, target)
             if source.is_directory and target.is_directory:
                 databases = {name for child in target.children() if (name := database_of(child.name))}
                 for child in self._children_of(source):
                     databases.update(filter(None, [database_of(child.name)]))
                     yield self._survey(child, partial(target.child, child.name))
                 for name in databases:
-                    self._submit(partial(self._or_report()(self._need_matching_journals), source, target, name))
+                    self._check(self._need_matching_journals, source, target, name)
             elif target.file.links > 1:
                 self._shared.add(target.path)
+
+    def _check(self, need: Callable[_Ps, None], *arguments: _Ps.args, **named: _Ps.kwargs) -> None:
+        """Call *need* in a thread, and report its OSError."""
+        self._submit(partial(self._or_report()(need), *arguments, **named))
 
     def _need_matching_journals(self, source_parent: Remote, target_parent: Remote, name: bytes) -> None:
         """Raise OSError if the copy would leave the file *name* beside a journal of another version."""
         source, target = source_parent.child(name), target_parent.child(name)
         if source.is_directory or target.is_directory:
             return
-        pairs = {suffix: (source.suffixed(suffix), target.suffixed(suffix)) for suffix in SUFFIXES}
-        due = [pair for pair in [(source, target), *pairs.values()] if self._differs(*pair)]
-        if due and source.file is None and target.file is not None:
-            raise refusal(errno.EEXIST, due[0][1].path, _FOREIGN_DATABASE)
-        if not due or source.file is None:
+        pairs = {suffix: (source.sibling(name + suffix), target.sibling(name + suffix)) for suffix in SUFFIXES}
+        journals_due = [pair for pair in pairs.values() if self._differs(*pair)]
+        if source.file is None:
+            if journals_due and target.file is not None:
+                raise refusal(errno.EEXIST, journals_due[0][1].path, _FOREIGN_DATABASE)
+            return
+        if not (is_database_due := self._differs(source, target)) and not journals_due:
             return
         for suffix, (ours, theirs) in pairs.items():
             if theirs.file is not None and not self._is_wanted(ours):
                 raise refusal(errno.EEXIST, target.path, _FOREIGN_JOURNAL.format(suffix.decode()))
         # The removal of a journal commits, and changes only the directory.
         is_committed = any(
-            not theirs.file and target_parent.existing.ctime > ours.existing.mtime for ours, theirs in due
+            not theirs.file and target_parent.existing.ctime > ours.existing.mtime for ours, theirs in journals_due
         )
-        if is_committed and due[0][0] is not source and not self._overwrites:
+        if is_committed and not is_database_due and not self._overwrites:
             raise refusal(errno.EEXIST, target.path, _NEWER)
 
     def _differs(self, source: Remote, target: Remote) -> bool:
@@ -133,11 +143,18 @@ class ExactCopy(Copy[Remote]):
     def _is_excluded(self, source: Remote) -> bool:
         if self._exclusions.covers(source.path, is_directory=source.is_directory):
             return True
-        database = database_of(source.path)
-        return database is not None and not source.is_directory and self._exclusions.covers(database)
+        database = _database_beside(source)
+        return database is not None and self._exclusions.covers(database.path)
 
-    def _children_of(self, source: Remote) -> Iterable[Remote]:
-        return filter(self._is_wanted, self._only_children.get(source.existing.inode) or source.children())
+    def _children_of(self, source: Remote) -> Iterator[Remote]:
+        """Yield the entries to copy, each journal after its database."""
+        journals = []
+        for child in filter(self._is_wanted, self._only_children.get(source.existing.inode) or source.children()):
+            if database_of(child.name):
+                journals.append(child)
+            else:
+                yield child
+        yield from sorted(journals, key=lambda journal: journal.name)
 
     def _open_directory(self, source: Remote, target: Remote) -> Remote:
         if target.file is None:
@@ -162,6 +179,8 @@ class ExactCopy(Copy[Remote]):
     def _add_leaf(self, leaf: Leaf[Remote]) -> None:
         """Copy a file at once if it has several names on either side. The next name needs its inode, or its ctime."""
         source = leaf.source
+        if (database := _database_beside(source)) is not None:
+            self._await_database(database, leaf.find_target())
         if source.existing.links == 1 and source.path not in self._shared:
             super()._add_leaf(leaf)
             return
@@ -182,6 +201,14 @@ class ExactCopy(Copy[Remote]):
                     self._link(source, twin, inode)
         self._links[source.existing.inode] = inode
         self._taken.add(inode)
+
+    def _await_database(self, database: Remote, journal: Remote) -> None:
+        """Finish the earlier files. Raise OSError unless the target then has *database* beside the place *journal*."""
+        self._submit_group()
+        self._wait(until=0)
+        like, present = database.existing, journal.sibling(database.name).file
+        if present is None or (present.size, present.mtime) != (like.size, like.mtime):
+            raise refusal(errno.EEXIST, journal.path, _NO_DATABASE)
 
     def _link(self, source: Remote, target: Remote, inode: int) -> None:
         self._relinked.add(inode)
@@ -295,9 +322,18 @@ def _with_journals(directory: Remote, name: bytes) -> list[Remote]:
     place = directory.child(name)
     if S_ISDIR(place.existing.mode):
         return [place]
-    if (database := database_of(name)) and (found := directory.child(database)).file and not found.is_directory:
+    if _database_beside(place) is not None:
         raise refusal(errno.EINVAL, place.path, "A journal is copied only with its database, so name that")
-    return [place, *(one for one in map(place.suffixed, SUFFIXES) if one.file and not one.is_directory)]
+    journals = (place.sibling(name + suffix) for suffix in SUFFIXES)
+    return [place, *(one for one in journals if one.file and not one.is_directory)]
+
+
+def _database_beside(place: Remote) -> Remote | None:
+    """Return the file whose journal *place* is, if any."""
+    if place.is_directory or (name := database_of(place.name)) is None:
+        return None
+    database = place.sibling(name)
+    return None if database.file is None or database.is_directory else database
 
 
 def _hard_links(top: Remote) -> tuple[dict[int, list[bytes]], bool]:

@@ -184,10 +184,10 @@ class Remote:
         with about(posixpath.join(self.path, name)):
             return self._child(name, _find(self.connection, self.existing.inode, name))
 
-    def suffixed(self, suffix: bytes) -> Self:
-        """Look up the entry beside this one whose name has *suffix* added."""
-        place = replace(self, path=self.path + suffix, name=self.name + suffix, file=None)
-        return place if len(place.name) > NAME_BYTES_MAX else place.found_again()
+    def sibling(self, name: bytes) -> Self:
+        """Look up another entry of the same directory. A name that is too long counts as missing."""
+        place = replace(self, path=posixpath.join(posixpath.dirname(self.path), name), name=name, file=None)
+        return place if len(name) > NAME_BYTES_MAX else place.found_again()
 
     def children(self) -> Iterator[Self]:
         """Yield the directory's entries in creation order, each once. Entries added during the listing are omitted."""
