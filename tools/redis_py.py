@@ -86,7 +86,9 @@ def run_tests(port: int, options: list[str]) -> Outcome:
     """Run the tests against the gateway at this port."""
     report = FOLDER / "report.xml"
     chosen = options if any("test_" in option for option in options) else [*options, *FILES]
-    command = [str(PYTHON), "-m", "pytest", "--redis-url", f"redis://{LOOPBACK}:{port}/0", "--junitxml", str(report)]
+    url = f"redis://{LOOPBACK}:{port}/0"
+    servers = ["--redis-url", url, "--redis-mod-url", url]  # each run asks the second for modules, by default at 6479
+    command = [str(PYTHON), "-m", "pytest", *servers, "--junitxml", str(report)]
     quiet = ["-q", "--capture=fd", "--tb=line", "-p", "no:cacheprovider", "-W", "ignore", "-o", "log_cli=false"]
     selection = ["-p", "redis_py_plugin", "-m", "not onlycluster and not redismod", *chosen]
     environment = os.environ | {"PYTHONPATH": str(Path(__file__).resolve().parent)}
