@@ -43,6 +43,7 @@ _NAMES: Final = (
 )
 FILES: Final = (
     *(f"tests/test_{name}.py" for name in (*_NAMES, "multiprocessing")),
+    "tests/test_cache.py::TestCache",  # the other classes need no server, or servers at fixed ports
     *(f"tests/test_asyncio/test_{name}.py" for name in _NAMES),
 )
 _ELSEWHERE = "fails at redis-server 7.0.15 too"
@@ -89,7 +90,7 @@ def run_tests(port: int, options: list[str]) -> Outcome:
     url = f"redis://{LOOPBACK}:{port}/0"
     servers = ["--redis-url", url, "--redis-mod-url", url]  # each run asks the second for modules, by default at 6479
     command = [str(PYTHON), "-m", "pytest", *servers, "--junitxml", str(report)]
-    quiet = ["-q", "--capture=fd", "--tb=line", "-p", "no:cacheprovider", "-W", "ignore", "-o", "log_cli=false"]
+    quiet = ["-q", "--capture=fd", "--tb=line", "-W", "ignore", "-o", "log_cli=false"]
     selection = ["-p", "redis_py_plugin", "-m", "not onlycluster and not redismod", *chosen]
     environment = os.environ | {"PYTHONPATH": str(Path(__file__).resolve().parent)}
     subprocess.run([*command, *quiet, *selection], cwd=SOURCE, env=environment, check=False)

@@ -126,6 +126,7 @@ def _stats(roster: Roster) -> Facts:
         b"rejected_connections": statistics.refused_connections,
         b"pubsub_channels": topics[CHANNEL],
         b"pubsub_patterns": topics[PATTERN],
+        b"tracking_total_keys": sum(tracker.key_count for tracker in roster.trackers.values()),
         b"total_error_replies": sum(statistics.errors.values()),
     }
 
