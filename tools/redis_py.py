@@ -1,4 +1,4 @@
-"""Runs redis-py's own tests against a cluster of four: `make redis-py`, or `python tools/redis_py.py [pytest options]`.
+"""Runs redis-py's own tests against a cluster of four: `make redis-py ARGS="[files] [pytest options]"`.
 
 The tests come from the package index, at a fixed version, into build/redis-py. Nothing of them is part of Quorate. A
 test that fails and is not in `EXCEPTIONS` makes the exit code 1. docs/reference/redis.md has the outcome.
@@ -86,14 +86,18 @@ def install() -> None:
 def run_tests(port: int, options: list[str]) -> Outcome:
     """Run the tests against the gateway at this port."""
     report = FOLDER / "report.xml"
-    chosen = options if any("test_" in option for option in options) else [*options, *FILES]
+    report.unlink(missing_ok=True)
+    # Without any file, pytest would run them all, also those that talk to servers at fixed ports.
+    chosen = options if options and options[0].startswith("tests/") else [*options, *FILES]
     url = f"redis://{LOOPBACK}:{port}/0"
     servers = ["--redis-url", url, "--redis-mod-url", url]  # each run asks the second for modules, by default at 6479
     command = [str(PYTHON), "-m", "pytest", *servers, "--junitxml", str(report)]
     quiet = ["-q", "--capture=fd", "--tb=line", "-W", "ignore", "-o", "log_cli=false"]
     selection = ["-p", "redis_py_plugin", "-m", "not onlycluster and not redismod", *chosen]
     environment = os.environ | {"PYTHONPATH": str(Path(__file__).resolve().parent)}
-    subprocess.run([*command, *quiet, *selection], cwd=SOURCE, env=environment, check=False)
+    code = subprocess.run([*command, *quiet, *selection], cwd=SOURCE, env=environment, check=False).returncode
+    if code not in (0, 1) or not report.exists():  # 1: some tests failed
+        raise SystemExit(f"redis-py's tests did not finish: pytest exited with {code}")
     cases = list(ElementTree.parse(report).iter("testcase"))
     failed: dict[str, int] = {}
     for case in cases:
