@@ -122,6 +122,10 @@ class Database:
             value = entry.value.copy()
         return cast(Kind, self._live(key)) if key in self._expiring_keys else value
 
+    def live_fields(self, key: bytes) -> LiveFields | None:
+        """Return the hash of a key that was just found, if it has fields that expire."""
+        return self._live(key) if key in self._expiring_keys else None
+
     def _live(self, key: bytes) -> LiveFields:
         return LiveFields(cast(LargeHash, self.large.values[key]), self._clock.milliseconds, self.expiring, key)
 

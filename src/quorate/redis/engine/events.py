@@ -184,7 +184,7 @@ _SPECIAL: Final[dict[str, Callable[[list[bytes], list[Change]], Iterator[Event]]
     **dict.fromkeys(("move", "rename", "renamenx"), _moved),
     **dict.fromkeys(("blmove", "brpoplpush", "lmove", "rpoplpush"), _list_to_list),
     **dict.fromkeys(("blmpop", "bzmpop", "lmpop", "zmpop"), _first_with_elements),
-    **dict.fromkeys(("hexpire", "hpersist"), lambda *_: iter(())),  # see `field_expiration`
+    **dict.fromkeys(("hexpire", "hpersist"), lambda *_: iter(())),  # their handlers name the events
     "copy": _made(b"copy_to"),
     "getex": _getex,
     "restore": _made(b"restore"),

@@ -75,7 +75,10 @@ def _timed_hash(source: Source, rows: list[tuple[bytes, bytes, bytes | int | Non
 
 
 def _hash_with_times(source: Source, head: int) -> Hash:
-    """Read (time or 0, field, value) triples. If *head* bytes give the earliest time, that counts as time 1."""
+    """Read (time or 0, field, value) triples, after *head* bytes with the earliest time.
+
+    With such a head, a time is stored as its distance from the earliest plus one. Without, it is absolute.
+    """
     origin = int.from_bytes(source.take(head), "little") - bool(head)
     rows = [(source.length(), source.string(), source.string()) for _ in range(source.length())]
     return _timed_hash(source, [(name, text, origin + time if time else None) for time, name, text in rows])

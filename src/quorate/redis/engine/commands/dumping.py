@@ -9,7 +9,7 @@ from quorate import features
 from quorate.redis import rdb
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import Call, Command, Kind
-from quorate.redis.engine.commands.field_expiration import put_hash, with_deadlines
+from quorate.redis.engine.commands.field_expiration import put_hash
 from quorate.redis.engine.errors import SYNTAX, CommandError
 from quorate.redis.engine.numbers import INTEGER_MAX
 from quorate.redis.engine.paged.large_list import LargeList
@@ -109,7 +109,7 @@ def dump(call: Call, arguments: list[bytes]) -> bytes:
     entry = call.database.find(arguments[1])
     if entry is None:
         return call.dialect.null
-    fields = with_deadlines(call.database, arguments[1])
+    fields = call.database.live_fields(arguments[1])
     value = as_plain(entry.value) if fields is None else rdb.Hash(dict(fields.items()), fields.deadlines())
     return bulk(rdb.dump(_shifted(value, -call.keyspace.clock.offset)))
 

@@ -6,7 +6,7 @@ Their keyspace notifications depend on what happens to each field, so the handle
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from quorate import features
 from quorate.redis.engine.arguments import integer_argument
@@ -103,12 +103,6 @@ def _counted(arguments: list[bytes], place: int, command: str) -> list[bytes]:
     if end > len(arguments):
         raise CommandError("ERR wrong number of arguments")
     return arguments[place + 1 : end]
-
-
-def with_deadlines(database: Database, key: bytes) -> LiveFields | None:
-    """Return the hash of a key that was just found, if it has fields that expire."""
-    fields: Any = database.read(key, dict) if key in database.expiring.deadlines else None
-    return fields if isinstance(fields, LiveFields) else None
 
 
 def _deadline_in(fields: Hash | LiveFields, name: bytes) -> int:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from quorate.contract.tracking import UNTRACKED
 from quorate.redis.engine.arguments import range_argument
 from quorate.redis.engine.command import ALL_KEYS, NO_KEYS, TWO_KEYS, Call, Command, Kind
-from quorate.redis.engine.commands.field_expiration import put_hash, with_deadlines
+from quorate.redis.engine.commands.field_expiration import put_hash
 from quorate.redis.engine.database import Database
 from quorate.redis.engine.errors import (
     DATABASE_OUT_OF_RANGE,
@@ -138,7 +138,7 @@ def copy(call: Call, arguments: list[bytes]) -> bytes:
     entry = call.database.find(source)
     if entry is None or (database.find(target) is not None and not replace):
         return ZERO
-    if (fields := with_deadlines(call.database, source)) is not None:
+    if (fields := call.database.live_fields(source)) is not None:
         put_hash(call, database, target, dict(fields.items()), fields.deadlines(), entry.deadline)
     else:
         database.put_computed(target, entry.value if type(entry.value) is bytes else entry.value.copy(), entry.deadline)

@@ -106,8 +106,7 @@ def _look_up(call: Call, pattern: bytes, element: bytes) -> bytes | None:
     value: Any = None if entry is None else entry.value
     call.work.spend(len(value) if kind_of(value) is bytes else 0)
     if field:
-        fields = call.database.read(key, dict) if key in call.database.expiring.deadlines else value
-        return fields.get(field) if fields is not None and kind_of(value) is dict else None
+        return (call.database.live_fields(key) or value).get(field) if kind_of(value) is dict else None
     return value[:] if kind_of(value) is bytes else None
 
 
