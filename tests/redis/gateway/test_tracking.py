@@ -7,6 +7,7 @@ import socket
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from functools import partial
 from itertools import product
 from random import Random
 from typing import Any
@@ -15,6 +16,7 @@ import hiredis
 import pytest
 
 from quorate.errors import RequestTimeout
+from quorate.redis.engine.operation import decode_sourced
 from quorate.redis.gateway import tracking
 from support.deadlines import scaled
 
@@ -171,6 +173,27 @@ def test_a_write_that_is_executed_after_its_timeout_is_announced(start_gateway):
         reader.ask("GET a")
         gateway.call(lambda: gateway.invoker.submit(late))
         assert invalidations_so_far(reader, writer)[b"a"] == 1
+
+
+def test_a_tag_that_the_cluster_has_reported_hides_nothing(start_gateway, monkeypatch):
+    """Any client can read it in the log of changes, and put it on a write of its own."""
+    monkeypatch.setattr("quorate.redis.gateway.tracking_feed.TrackingFeed.start", lambda _: None)
+    with start_gateway() as gateway, closing(Client(gateway.port)) as reader, closing(Client(gateway.port)) as writer:
+        reader.ask("CLIENT TRACKING ON")
+        roster = gateway.server.roster
+        gateway.call(lambda: setattr(gateway.invoker, "is_holding", True))
+        writer._socket.sendall(b"SET a 1\r\n")
+        while not gateway.call(lambda: gateway.invoker._held):
+            pass
+        tag, _ = decode_sourced(gateway.invoker.operations[-1])
+        report = partial(roster.announce, roster.trackers[b"default"], [b"a"], tag)
+        gateway.call(report)  # it overtakes the reply
+        gateway.call(lambda: setattr(gateway.invoker, "is_holding", False))
+        gateway.call(gateway.invoker.release)
+        assert writer._read() == b"OK"
+        reader.ask("GET a")
+        gateway.call(report)
+        assert not reader.hears_nothing()
 
 
 def test_info_counts_the_tracked_keys_as_redis_does(start_gateway, newer_server):

@@ -186,7 +186,12 @@ class Roster:
 
     def tag_for_write(self, session: Session) -> bytes:
         """Return a tag that nobody can predict, or empty bytes if no client tracks keys."""
-        return self.source_of(session) + secrets.token_bytes(8) if any(self.trackers.values()) else b""
+        if not any(self.trackers.values()):
+            return b""
+        tag = self.source_of(session) + secrets.token_bytes(8)
+        for tracker in filter(None, self.trackers.values()):
+            tracker.expect(tag)
+        return tag
 
     def announce(
         self, tracker: Tracker, keys: list[bytes] | None, source: bytes = b"", *, is_certain: bool = True

@@ -26,6 +26,7 @@ KEYS_MAX: Final = 1_000_000
 """Maximum number of tracked keys, as in Redis. Beyond it, the oldest keys are invalidated."""
 _ANNOUNCED_MAX: Final = 1024
 """Maximum number of local writes that wait for the cluster's report. Beyond it, the oldest are announced twice."""
+_NO_KEYS: Final = frozenset[bytes]()
 _CHANNEL: Final = b"__redis__:invalidate"
 """The channel on which a RESP2 client receives redirected invalidations."""
 
@@ -75,8 +76,8 @@ class Tracker:
     def __init__(self) -> None:
         self.position = 0
         """The number of the last change that was announced."""
-        self.announced: dict[bytes, frozenset[bytes] | None] = {}
-        """By tag, the keys of local writes that the cluster has yet to report. None stands for all keys."""
+        self._announced: dict[bytes, frozenset[bytes] | None] = {}
+        """By tag, the announced keys of each local write that the cluster has yet to report. None means all."""
         self._sessions: dict[int, Reader] = {}
         self._readers: dict[bytes, set[int]] = {}
         """For each key, the sessions that have read it since its last invalidation."""
@@ -102,7 +103,7 @@ class Tracker:
         self._sessions.pop(session.number, None)
         if not self._sessions:
             self._readers.clear()
-            self.announced.clear()
+            self._announced.clear()
 
     def remember(self, session: Reader, tracking: Tracking, commands: bytes, is_transaction: bool = False) -> None:
         """Record the session as a reader of the keys in the RESP-encoded *commands*."""
@@ -117,6 +118,21 @@ class Tracker:
         """Return the oldest tracked keys in excess of `KEYS_MAX`."""
         return [key for key, _ in zip(self._readers, range(len(self._readers) - KEYS_MAX), strict=False)]
 
+    def expect(self, tag: bytes) -> None:
+        """Note a local write before it is sent. Its tag counts only until the report, which shows it to all clients."""
+        self._announced[tag] = _NO_KEYS
+        if len(self._announced) > _ANNOUNCED_MAX:
+            del self._announced[next(iter(self._announced))]
+
+    def due_tags(self) -> list[bytes]:
+        """Return the tags of the announced writes. The next report has those that changed anything."""
+        return [tag for tag, keys in self._announced.items() if keys != _NO_KEYS]
+
+    def forget(self, tags: list[bytes]) -> None:
+        """Stop waiting for the report of these writes."""
+        for tag in tags:
+            self._announced.pop(tag, None)
+
     def announce(
         self, keys: list[bytes] | None, source: bytes = b"", *, is_certain: bool = True
     ) -> Iterator[tuple[Reader, list[bytes] | None]]:
@@ -127,9 +143,10 @@ class Tracker:
         told: dict[int, list[bytes] | None] = {}
         if not is_certain:
             told |= self._take_readers(keys, source)
-            self._note_announced(keys, source)
+            if source in self._announced and sum(map(len, keys or ())) <= KEYS_BYTES_MAX:  # more is reported as a flush
+                self._announced[source] = None if keys is None else frozenset(keys)
         else:
-            if (announced := self.announced.pop(source, frozenset())) is not None:
+            if (announced := self._announced.pop(source, _NO_KEYS)) is not None:
                 told |= self._take_readers(keys and [key for key in keys if key not in announced], source)
             told |= self._broadcasts(keys, source)
         yield from ((self._sessions[number], changed) for number, changed in told.items() if changed != [])
@@ -153,12 +170,6 @@ class Tracker:
             tracking = self._tracking(number)
             if tracking.is_broadcast and (keys is None or not tracking.ignores(source)):
                 yield number, keys and list(filter(tracking.broadcasts, keys))
-
-    def _note_announced(self, keys: list[bytes] | None, source: bytes) -> None:
-        if source and sum(map(len, keys or ())) <= KEYS_BYTES_MAX:  # the cluster would report more as a flush
-            self.announced[source] = None if keys is None else frozenset(keys)
-            if len(self.announced) > _ANNOUNCED_MAX:
-                del self.announced[next(iter(self.announced))]
 
     def _tracking(self, number: int) -> Tracking:
         tracking = self._sessions[number].tracking
