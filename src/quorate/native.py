@@ -16,7 +16,7 @@ import os
 import sys
 from typing import Final
 
-INTERFACE: Final = 76
+INTERFACE: Final = 77
 """Interface version that the extension must match."""
 
 

@@ -48,6 +48,28 @@ def test_timer_5_rare_stalls_count_once_they_exceed_the_limit_by_a_timeout(rules
     assert slow.views == {view}
 
 
+@BOTH_RULES
+@pytest.mark.parametrize(("stands_still", "stall", "view"), [(True, 70, 0), (False, 70, 1), (True, 400, 1)])
+def test_timer_5_stalls_of_the_backups_own_machine_are_excused_up_to_a_limit(rules, stands_still, stall, view) -> None:
+    """On an overloaded machine each agreement fits into a burst, and every other gap spans a stall."""
+    slow = Slow(rules=rules)
+    slow.stands_still = stands_still
+    for delay in ([0, stall] * GAPS)[:GAPS]:
+        slow.ask(delay)
+    assert slow.views == {view}
+
+
+def test_timer_5_a_backups_lateness_is_forgotten() -> None:
+    slow = Slow()
+    slow.stands_still = True
+    slow.ask(400)
+    slow.stands_still = False
+    slow.wait(3200)
+    for _ in range(GAPS):
+        slow.ask(10)
+    assert slow.views == {1}
+
+
 def test_timer_5_each_sample_makes_up_for_a_stall_of_one_agreement() -> None:
     core = core_with({b"client": 0}, 1000).core(2)
     core.pace.overruns[b"client"] = 5000

@@ -47,7 +47,10 @@ SAME_NAME = {
     "state/tracker": {"tracking": "EVERYTHING KEY_SET UNTRACKED"},
     "replica/awaits": {"core.awaits": "COMPARED_MAX PAUSE SAVED_MAX"},
     "replica/execution": {"core.agreed_time": "AHEAD_MAX STEP_MAX STEP_BACK_MAX"},
-    "replica/pace": {"core.state": "GAPS HITCHES CLIENTS_MAX", "core.suspicion.slow_primary": "LEAST SLOWER"},
+    "replica/pace": {
+        "core.state": "GAPS HITCHES CLIENTS_MAX",
+        "core.suspicion.slow_primary": "LEAST SLOWER LATENESS_MAX LATENESS_LASTS",
+    },
     "replica/settle": {"core.checkpoints": "STUCK_ROUNDS_MAX PACE_MAX", "core.retransmission": "IDLE_FACTOR"},
     "replica/suspicion": {
         "core.missing_proposals": "AHEAD_MAX EAGER_TIMEOUTS",

@@ -142,6 +142,7 @@ impl Replica {
         let into = self.python.objects.pace.bind(py);
         set!(into, was_agreeing, pace.was_agreeing);
         set!(into, busy_until, pace.busy_until);
+        set!(into, late_until, pace.late_until);
         if !pace.is_changed {
             return Ok(());
         }

@@ -19,6 +19,8 @@ const LEAST: i64 = 3_000;
 /// `slow_primary.TIME_FOR_A_BLOCK`.
 const TIME_FOR_A_BLOCK: i64 = 5_000;
 const SLOWER: i64 = 2;
+const LATENESS_MAX: i64 = 100_000;
+const LATENESS_LASTS: i64 = 32;
 
 impl Pace {
     fn note_gap(&mut self, client: Digest, gap: i64, overrun: i64) {
@@ -64,6 +66,15 @@ fn median_high(mut values: Vec<i64>) -> i64 {
 impl Replica {
     fn watches_pace(&self) -> bool {
         self.python.settings.slow_primary_factor > 0 && self.python.settings.faults > 0
+    }
+
+    /// `slow_primary.begin_turn`.
+    pub fn begin_turn(&mut self) {
+        let (now, due) = (self.state.now, self.state.timers.status_due);
+        let late = (now - due - LEAST).min(LATENESS_MAX);
+        if due != 0 && late > 0 {
+            self.state.pace.late_until = self.state.pace.late_until.max(now + LATENESS_LASTS * late);
+        }
     }
 
     /// `slow_primary.arrived`.
@@ -123,6 +134,7 @@ impl Replica {
 
     fn end_gaps(&mut self, py: Python<'_>, accepted: i64, heard: i64, travel: i64) -> PyResult<()> {
         let done = self.state.last_run();
+        let lateness = (self.state.pace.late_until - self.state.now).max(0) / LATENESS_LASTS;
         let ordered = self.state.pace.ordered.clone();
         let mut open_gaps = Vec::new();
         for (number, client, since) in ordered {
@@ -140,7 +152,8 @@ impl Replica {
                 let ended = accepted.min(heard); // from then on the others agreed
                 let began = since.max(pace.busy_until).max(pace.worked_until);
                 let blocks = self.state.waiting.bytes.get(&client).map_or(0, |bytes| bytes / BLOCK_BYTES);
-                pace.pending_gaps.insert(client, (ended - began - blocks as i64 * TIME_FOR_A_BLOCK - travel).max(0));
+                let carrying = blocks as i64 * TIME_FOR_A_BLOCK + travel;
+                pace.pending_gaps.insert(client, (ended - began - carrying - 2 * lateness).max(0));
                 pace.proposed = Some((number, ended));
             }
         }

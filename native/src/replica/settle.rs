@@ -28,6 +28,7 @@ impl Replica {
     }
 
     fn conclude_turn(&mut self, py: Python<'_>) -> Turn<()> {
+        self.begin_turn();
         if self.state.keys_due.is_some_and(|due| self.state.now >= due) {
             self.ask(py, |known| &known.settle_keys)?;
         }

@@ -164,6 +164,7 @@ pub struct Pace {
     pub was_agreeing: bool,
     pub busy_until: i64,
     pub worked_until: i64,
+    pub late_until: i64,
     pub shown: Ordered<u64, i64>,
     pub began: i64,
     pub hurried: i64,

@@ -407,6 +407,7 @@ fn read_pace(pace: &Object<'_>) -> PyResult<Pace> {
         was_agreeing: read!(pace, was_agreeing),
         busy_until: number!(pace, busy_until),
         worked_until: number!(pace, worked_until),
+        late_until: number!(pace, late_until),
         shown: read_ordered(&dict!(pace, shown))?,
         overruns: read_ordered(&dict!(pace, overruns))?,
         began: number!(pace, began),

@@ -323,6 +323,7 @@ def take_turn(core: Core) -> None:
 
 def take_part(core: Core) -> None:
     """Run the rules of a voting replica for one event loop turn."""
+    slow_primary.begin_turn(core)
     session_keys.settle(core)
     reconsider_parked(core)
     conclude(core)

@@ -299,6 +299,8 @@ class Pace:
         """When the last non-empty batch was executed."""
         self.worked_until = 0
         """Time until which peers may still be executing work that was slow here (TIMER-9)."""
+        self.late_until = 0
+        """When the lateness of this replica's own timer is forgotten."""
         self.shown: dict[int, int] = {}
         """The typical proposal delay of each replica when it was last the primary."""
         self.began = 0

@@ -24,6 +24,7 @@ class Slow:
         self.group = Group(replica_count, settings, rules=rules)
         self.sessions = [self.group.open_session(client, timestamp=1 + client) for client in range(2)]
         self.timestamp = 0
+        self.stands_still = False
         self.held: list[tuple[int, int, Message, bytes]] = []
         self.group.reaches = self.reaches
 
@@ -39,12 +40,19 @@ class Slow:
         """One request, to all by default; what the primary proposes arrives after so many milliseconds."""
         self.timestamp += 1
         self.group.submit(self.group.request((operation,), self.sessions[client], self.timestamp, client), *receivers)
-        self.group.now += delay * MILLISECOND
-        self.group.wall += delay * MILLISECOND
+        self.wait(delay)
         held, self.held = self.held, []
         for sender, receiver, message, data in held:
             self.group.say(sender, message, receiver, attachments=(data,), run=False)
         self.group.run()
+
+    def wait(self, milliseconds: int) -> None:
+        """Let time pass. No STATUS timer is late afterwards, unless the machine `stands_still`."""
+        self.group.now += milliseconds * MILLISECOND
+        self.group.wall += milliseconds * MILLISECOND
+        for replica in () if self.stands_still else self.group.replicas:
+            timers = replica.core.timers
+            timers.status_due = max(timers.status_due, self.group.now)
 
     @property
     def views(self) -> set[int]:

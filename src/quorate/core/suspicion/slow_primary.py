@@ -31,6 +31,10 @@ Its own delay would lengthen the gap, and the agreement would seem to take no ti
 whole agreement falls into one turn. A slow primary cannot hide behind that: the first backups to get its proposal have
 to wait for votes, and a backup that it keeps waiting sees theirs in an earlier turn.
 
+Nor is it blamed for an overloaded machine, whose processes all run in bursts. Most agreements then fit into a burst, and
+many gaps do not. A backup knows this by its own timer, which rings late. It subtracts twice its recent *lateness* from
+each gap, since both the request and the proposal may have waited.
+
 A backup beside the client has a request at once, and its proposal a round trip later, with the votes of the others
 right behind. That is why the agreement alone does not show how far away the primary is.
 
@@ -59,11 +63,28 @@ TIME_FOR_A_BLOCK: Final = 5 * MILLISECOND
 """Time allowed for the primary to receive, hash and write `BLOCK_BYTES`, even on a busy machine."""
 SLOWER: Final = 2
 """A primary counts as slow only if f + 1 others were faster by this factor."""
+LATENESS_MAX: Final = 100 * MILLISECOND
+"""Maximum lateness that a backup takes into account."""
+LATENESS_LASTS: Final = 32
+"""Lateness is forgotten gradually, over so many times its length."""
 
 
 def watches(core: Core) -> bool:
     """Whether slow-primary detection is active. With f = 0 it is not, and only a silent primary is replaced."""
     return core.settings.slow_primary_factor > 0 and core.quorums.faults > 0 and core.mode is Mode.NORMAL
+
+
+def begin_turn(core: Core) -> None:
+    """Note how late the STATUS timer is, which rings regularly while requests wait. `LEAST` covers the usual jitter."""
+    if core.timers.status_due:
+        late = min(core.now - core.timers.status_due - LEAST, LATENESS_MAX)
+        if late > 0:
+            core.pace.late_until = max(core.pace.late_until, core.now + LATENESS_LASTS * late)
+
+
+def lateness(core: Core) -> int:
+    """Return how long this replica has lately had to wait for the CPU."""
+    return max(0, core.pace.late_until - core.now) // LATENESS_LASTS
 
 
 def arrived(core: Core, request: Request) -> None:
@@ -126,7 +147,7 @@ def end_gaps(core: Core, accepted: int, heard: int, travel: int) -> None:
             ended = min(accepted, heard)  # agreement began then
             began = max(ordered.since, pace.busy_until, pace.worked_until)
             carrying = core.waiting.bytes_of(ordered.client) // BLOCK_BYTES * TIME_FOR_A_BLOCK + travel
-            pace.pending_gaps[ordered.client] = max(0, ended - began - carrying)
+            pace.pending_gaps[ordered.client] = max(0, ended - began - carrying - 2 * lateness(core))
             pace.proposed = (ordered.sequence_number, ended)
     pace.ordered = open_gaps
 

@@ -16,7 +16,7 @@ _LEFT_OUT: Final = frozenset(
         *("hooks", "meter", "service", "settings", "tracing"),  # environment, not state
         "replay",  # on its disk
         "decoded",  # follows from the frames of its batch
-        *("now", "wall", "scrub", "status_due", "status_forced"),  # these change as time passes
+        *("now", "wall", "late_until", "scrub", "status_due", "status_forced"),  # these change as time passes
         *("incidents", "refused_senders", "is_two_faced"),  # a message that is refused may change these
     }
 )
