@@ -175,27 +175,29 @@ def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Fo
     kept = DurableService(service, keeper.keep_state)
     stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
     loaded = states.load(stable)
+    damage = loaded.damage if lost is None else None
     if stable:
-        _begin_with(kept, stable, loaded, keeper)
-    return Found(kept, records, lost, loaded.damage if stable or lost is None else None, keeper, found.conditions)
+        damage = _begin_with(kept, stable, loaded, keeper)
+    return Found(kept, records, lost, damage, keeper, found.conditions)
 
 
-def _begin_with(kept: DurableService, stable: int, loaded: Loaded, keeper: DiskWriter) -> None:
-    """Load the stored state into the service. Raises ConfigurationError if the service cannot read it, which
-    `changed_settings` cannot predict for a user's class."""
+def _begin_with(kept: DurableService, stable: int, loaded: Loaded, keeper: DiskWriter) -> str | None:
+    """Load the stored state into the service, and return its damage, if any. Raises ConfigurationError if the service
+    cannot read an intact state, which `changed_settings` cannot predict for a user's class."""
     paths = list(loaded.leaves)
     try:
         kept.begin(stable, loaded.leaves)
     except Exception as error:
         if loaded.damage is not None:  # what is left may refer to what is lost, and the peers have all of it
             kept.begin_empty(stable, paths)
-            return
+            return f"{loaded.damage}; the rest cannot be loaded either ({error!r})"
         if not isinstance(error, InvariantViolation):
             raise
         keeper.close()
         raise ConfigurationError(
             f"the service cannot read the stored state ({error}): if `service` in cluster.toml was changed, set it back"
         ) from error
+    return loaded.damage
 
 
 def check_settings(folder: ReplicaFolder) -> None:
