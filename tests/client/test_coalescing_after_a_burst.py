@@ -14,7 +14,7 @@ from quorate.client.silence import Reach
 from quorate.client.waiting import ClientLimits, Waiting
 from quorate.config import ClientEntry, ClusterConfiguration, Member
 from quorate.messages.codec import decode, decode_envelope
-from quorate.messages.protocol import Outcome, Reply, Request
+from quorate.messages.protocol import SEPARATE_BYTES, Outcome, Reply, Request
 from support.deadlines import scaled
 
 SESSION = 1024
@@ -134,3 +134,24 @@ def test_they_do_not_wait_for_a_request_that_gets_no_answer():
                 await asyncio.sleep(0.01)
 
     asyncio.run(run())
+
+
+@pytest.mark.parametrize(("size", "copies"), [(1, 1), (SEPARATE_BYTES, 0)])
+def test_a_small_request_is_repeated_on_a_new_link_until_that_replica_has_answered(size, copies) -> None:
+    async def run() -> list[int]:
+        cluster = _Cluster()
+        await cluster.submit(b"x")
+        cluster.is_answering = False
+        cluster.submit(bytes(size))
+        while not cluster.unanswered:
+            await asyncio.sleep(0)
+        request = cluster.unanswered[0]
+        cluster.coalescer.receive(Reply(0, request.client, SESSION, request.timestamp, Outcome.EXECUTED, (b"",), 1))
+        repeated = []
+        for replica in 1, 2:
+            cluster.unanswered.clear()
+            cluster.coalescer.link_opened(replica)
+            repeated.append(cluster.unanswered.count(request))
+        return repeated
+
+    assert asyncio.run(run()) == [0, copies]
