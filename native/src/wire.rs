@@ -14,6 +14,7 @@ pub const PRE_PREPARE: u64 = 2;
 pub const PREPARE: u64 = 3;
 pub const COMMIT: u64 = 4;
 pub const REPLY: u64 = 5;
+pub const BATCHES: u64 = 12;
 pub const READ: u64 = 20;
 pub const READ_REPLY: u64 = 21;
 pub const AWAIT: u64 = 22;
@@ -340,6 +341,15 @@ impl<'a> Request<'a> {
         reader.end()?;
         Some(request)
     }
+}
+
+/// The replica that a payload of BATCHES names. None: it is another message.
+pub fn sender_of_batches(payload: &[u8]) -> Option<u64> {
+    let mut reader = Reader::new(payload);
+    reader.fields(2)?;
+    reader.natural().filter(|kind| *kind == BATCHES)?;
+    let replica = reader.below(REPLICAS_MAX)?;
+    reader.end().map(|()| replica)
 }
 
 /// `sessions.place_of`.

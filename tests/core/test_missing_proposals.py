@@ -7,7 +7,7 @@ from quorate.core.estimates import BLOCK_BYTES
 from quorate.core.log import Phase
 from quorate.core.missing_proposals import AHEAD_MAX, EAGER_TIMEOUTS
 from quorate.messages.protocol import Batches, FetchBatches, Prepare, PrePrepare
-from support.core.compiled import BOTH_RULES
+from support.core.compiled import BOTH_RULES, compiled_rules, needs_native
 from support.core.group import Group
 from support.core.reach import MILLISECOND, SETTINGS, TIMEOUT, Omitting, proposal, propose, views, vote_after_prepares
 
@@ -136,6 +136,16 @@ def test_pp_8_a_backup_whose_vote_is_needed_gets_batches_without_asking(rules):
         omitting.ask(3)
         assert omitting.lag(3) == 0
     assert [len(batches) for batches in group.core(3).reach.pushed_here.values()] <= [AHEAD_MAX]
+
+
+@needs_native
+def test_pp_8_pushed_batches_need_no_turn_of_python(monkeypatch):
+    omitting, turns = without_the_primarys_votes(rules=compiled_rules()), []
+    monkeypatch.setattr("quorate.core.replica.take_turn", turns.append)
+    omitting.group.sent.clear()
+    for _ in range(10):
+        omitting.ask(3)
+    assert (omitting.lag(3), pushes(omitting.group), turns) == (0, 10, [])
 
 
 @BOTH_RULES

@@ -47,15 +47,13 @@ SAME_NAME = {
     "state/tracker": {"tracking": "EVERYTHING KEY_SET UNTRACKED"},
     "replica/awaits": {"core.awaits": "COMPARED_MAX PAUSE SAVED_MAX"},
     "replica/execution": {"core.agreed_time": "AHEAD_MAX STEP_MAX STEP_BACK_MAX"},
+    "replica/missing_proposals": {"core.missing_proposals": "AHEAD_MAX EAGER_TIMEOUTS"},
     "replica/pace": {
         "core.state": "GAPS HITCHES CLIENTS_MAX",
         "core.suspicion.slow_primary": "LEAST SLOWER LATENESS_MAX LATENESS_LASTS",
     },
     "replica/settle": {"core.checkpoints": "STUCK_ROUNDS_MAX PACE_MAX", "core.retransmission": "IDLE_FACTOR"},
-    "replica/suspicion": {
-        "core.missing_proposals": "AHEAD_MAX EAGER_TIMEOUTS",
-        "core.suspicion.timers": "TIME_FOR_A_MEBIBYTE ROUND_TRIPS COPIES",
-    },
+    "replica/suspicion": {"core.suspicion.timers": "TIME_FOR_A_MEBIBYTE ROUND_TRIPS COPIES"},
     "replica/turns": {"runtime.awake_clock": "STANDSTILL LONG_TURN"},
     "state/shape": {"messages.tree": "DIGEST_SIZE"},
     "state/table": {"state.table": "_KEYS_A_LEAF"},

@@ -12,8 +12,9 @@ import pytest
 from quorate import native
 from quorate.core import checkpoints
 from quorate.errors import InvariantViolation
+from quorate.lab.adversary.traitor import spoil_macs
 from quorate.messages.digests import answer_digest
-from quorate.messages.protocol import Inspect, Inspection, NewKey, PrePrepare, Reply, Status
+from quorate.messages.protocol import Inspect, Inspection, NewKey, Prepare, PrePrepare, Reply, Status
 from quorate.messages.reads import ADVICE_NONCE, Await, Read, ReadReply
 from quorate.net.alarm import microseconds_now
 from quorate.runtime import accounts
@@ -110,6 +111,39 @@ def test_a_timer_needs_no_turn_of_python(tmp_path: Path) -> None:
         before, heard = seat.turns_of_python, len(peer.heard(Status))
         await eventually(lambda: len(peer.heard(Status)) >= heard + 20)
         assert seat.turns_of_python - before < 10
+
+    seat.play(script)
+    assert seat.failures == []
+
+
+def test_a_wrong_mac_is_counted_without_a_turn_of_python(tmp_path: Path) -> None:
+    seat = Seat(tmp_path)
+
+    async def script() -> None:
+        await seat.open_session()
+        peer, before = seat.replicas[2], seat.turns_of_python
+        for count in range(1, 41):
+            peer.say(spoil_macs(peer.authenticator.seal(Prepare(0, 2, bytes(32), 3)), [0]))
+            await eventually(lambda count=count: peer.link.counters.frames_in == count)
+        assert seat.turns_of_python - before < 20
+        assert [(row.peer, row.count) for row in seat.assembly.inspector.report().refused] == [("replica-3", 40)]
+        assert 2 not in seat.assembly.replica.core.log.slots
+
+    seat.play(script)
+    assert seat.failures == []
+
+
+def test_a_vote_right_behind_its_new_key_counts(tmp_path: Path) -> None:
+    seat = Seat(tmp_path)
+
+    async def script() -> None:
+        await seat.open_session()
+        peer = seat.replicas[2]
+        peer.heard(NewKey)
+        new_key = peer.authenticator.seal(NewKey(1, peer.authenticator.refresh(b"s" * 32), 3))
+        peer.say(new_key, peer.authenticator.seal(Prepare(0, 2, bytes(32), 3)))
+        await eventually(lambda: peer.link.counters.frames_in == 2)
+        assert 3 in seat.assembly.replica.core.log.slots[2].prepares
 
     seat.play(script)
     assert seat.failures == []

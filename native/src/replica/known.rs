@@ -26,8 +26,11 @@ macro_rules! known {
 
 known! {
     agreed_time: "quorate.core.agreed_time" AgreedTime,
+    answer_bytes_max: "quorate.core.retransmission" answer_bytes_max,
     batch_record: "quorate.messages.records" BatchRecord,
+    batches: "quorate.messages.protocol" Batches,
     broadcast: "quorate.core.effects" Broadcast,
+    charge: "quorate.core.allowance" charge,
     commit: "quorate.messages.protocol" Commit,
     context: "quorate.core.ports" Context,
     decided_record: "quorate.messages.records" DecidedRecord,
@@ -46,6 +49,7 @@ known! {
     is_executed: "quorate.core.normal_case" is_executed,
     is_own_fault: "quorate.core.suspicion.timers" is_own_fault,
     look: "quorate.core.awaits" look,
+    may_answer: "quorate.core.allowance" may_answer,
     may_wait: "quorate.core.admission" may_wait,
     next_deadline: "quorate.core.guard" next_deadline,
     no_attempts: "quorate.core.guard" NoAttempts,
@@ -61,6 +65,8 @@ known! {
     prepared_claim: "quorate.messages.protocol" PreparedClaim,
     prepared_record: "quorate.messages.records" PreparedRecord,
     propose: "quorate.core.normal_case" propose,
+    pushed_batch: "quorate.core.missing_proposals" pushed_batch,
+    receive: "quorate.core.replica" receive,
     result_of: "quorate.core.execution" result_of,
     sample: "quorate.core.state" Sample,
     send: "quorate.core.effects" Send,

@@ -18,6 +18,7 @@ mod give_back;
 mod known;
 mod lent;
 mod meter;
+mod missing_proposals;
 mod ordered;
 mod pace;
 mod places;
@@ -107,6 +108,16 @@ pub struct Replica {
 
 /// Frames of a link that Python has to open.
 type LeftOver<'py> = (u64, Vec<Bound<'py, PyBytes>>);
+
+/// What the links have brought in one turn.
+struct Received<'py> {
+    left: Vec<LeftOver<'py>>,
+    /// Frames with a wrong MAC, and their links. Python only has to count them.
+    refused: Vec<(u64, Bound<'py, PyBytes>)>,
+    /// Links by which clients take part from now on.
+    users: Vec<u64>,
+    has_come: bool,
+}
 
 /// The compiled rules of one replica.
 #[pyclass(frozen)]
@@ -217,8 +228,7 @@ impl NormalCase {
 }
 
 impl NormalCase {
-    /// Takes in what has come by these links, up to so many frames. Returns the frames that are left to Python, the links
-    /// by which clients take part from now on, and whether anything has come.
+    /// Takes in what has come by these links, up to so many frames.
     fn receive_from<'py>(
         &self,
         py: Python<'py>,
@@ -226,10 +236,10 @@ impl NormalCase {
         frames_max: usize,
         now: i64,
         wall: i64,
-    ) -> PyResult<(Vec<LeftOver<'py>>, Vec<u64>, bool)> {
+    ) -> PyResult<Received<'py>> {
         let mut replica = self.replica()?;
         let (mut left, mut users, mut has_come): (Vec<LeftOver<'py>>, _, _) = (Vec::new(), Vec::new(), false);
-        let mut failure = None;
+        let (mut refused, mut failure) = (Vec::new(), None);
         let throttled = replica.python.objects.meter.throttled(py)?;
         sockets.receive(frames_max, |link, peer, frame| {
             if failure.is_some() {
@@ -247,6 +257,10 @@ impl NormalCase {
             match may_wait.and_then(|may_wait| Ok(!may_wait && replica.take(py, frame, id, key, now, wall)?)) {
                 Ok(true) if id.is_none() => users.push(link),
                 Ok(true) => (),
+                // A frame that is left to Python may be a NEW-KEY, under which the later ones are authentic.
+                Ok(false) if left.is_empty() && replica.has_wrong_mac(frame, id) => {
+                    refused.push((link, PyBytes::new(py, frame)));
+                }
                 Ok(false) => match left.last_mut() {
                     Some((last, frames)) if *last == link => frames.push(PyBytes::new(py, frame)),
                     _ => left.push((link, vec![PyBytes::new(py, frame)])),
@@ -257,7 +271,7 @@ impl NormalCase {
         users.retain(|link| sockets.note(*link, Role::User));
         match failure {
             Some(error) => Err(error),
-            None => Ok((left, users, has_come)),
+            None => Ok(Received { left, refused, users, has_come }),
         }
     }
 

@@ -234,7 +234,7 @@ impl Replica {
         }
         let median = median_high(pace.agreements.iter().copied().collect());
         let longest = self.python.settings.slow_primary_factor * median + LEAST;
-        let longest = if self.state.now < self.state.reach.eager_until { 2 * longest } else { longest };
+        let longest = if self.is_eager() { 2 * longest } else { longest };
         Some(if pace.hurried > 0 { longest / 2 } else { longest } + self.state.network.round_trip)
     }
 

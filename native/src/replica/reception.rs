@@ -11,7 +11,7 @@ use super::batch::{request_digest, Batch, Entry, Proposal};
 use super::state::{Parked, Phase};
 use super::{Replica, Stop, Turn};
 use crate::python::get;
-use crate::wire::{in_place_of_request, is_authentic, Digest, Envelope, Read, Request, Vote};
+use crate::wire::{in_place_of_request, is_authentic, sender_of_batches, Digest, Envelope, Read, Request, Vote};
 use crate::wire::{MAC_BYTES, PREPARE, PRE_PREPARE, SIGNED, SIGNED_DIGEST};
 
 /// Smaller batches than this part of the largest are not counted (PP-6, `admission.SMALL_PART`).
@@ -33,6 +33,9 @@ impl Replica {
         let Some(envelope) = Envelope::read(frame) else { return Ok(false) };
         if let Some(vote) = Vote::read(envelope.payload) {
             return self.take_in(py, now, wall, |this| this.on_message(py, frame, &envelope, &vote));
+        }
+        if sender_of_batches(envelope.payload).is_some() {
+            return self.take_in(py, now, wall, |this| Ok(this.on_pushed_batches(py, frame)?));
         }
         match Request::read(envelope.payload) {
             Some(request) if envelope.attachments.is_empty() => self.take_in(py, now, wall, |this| {
@@ -59,7 +62,9 @@ impl Replica {
         let Some(envelope) = Envelope::read(frame) else { return Ok(false) };
         let Some(vote) = Vote::read(envelope.payload) else {
             if !envelope.attachments.is_empty() {
-                return Ok(false);
+                return Ok(peer.is_some()
+                    && sender_of_batches(envelope.payload) == peer
+                    && self.take_in(py, now, wall, |this| Ok(this.on_pushed_batches(py, frame)?))?);
             }
             let Some(request) = Request::read(envelope.payload) else {
                 // A READ comes from its client, and has MACs whatever requests have.
@@ -109,6 +114,14 @@ impl Replica {
             Err(Stop::Unusual) => Ok(false),
             Err(Stop::Failed(error)) => Err(error),
         }
+    }
+
+    /// Whether a frame is a PRE-PREPARE or vote of the replica `peer` whose MAC is wrong here.
+    pub fn has_wrong_mac(&self, frame: &[u8], peer: Option<u64>) -> bool {
+        let Some(envelope) = Envelope::read(frame).filter(|_| self.is_here) else { return false };
+        let sender = Vote::read(envelope.payload).map(|vote| vote.replica).filter(|sender| Some(*sender) == peer);
+        let key = sender.and_then(|sender| self.keys.from_replicas.get(sender as usize));
+        key.is_some_and(|key| !self.has_mac(&envelope, key))
     }
 
     /// Whether an envelope has the MAC with this key in the place of this replica.
@@ -234,13 +247,18 @@ impl Replica {
         }
         let since = self.state.now;
         let batch = proposal.whole().map(Arc::new);
-        let parked = Parked { proposal, batch, frame, since, reconsider_at: None, authentic: 0 };
+        self.park(py, number, Parked { proposal, batch, frame, since, reconsider_at: None, authentic: 0 })?;
+        Ok(true)
+    }
+
+    /// Holds a proposal until `reconsider` accepts it.
+    pub fn park(&mut self, py: Python<'_>, number: u64, parked: Parked) -> Turn<()> {
         let slot = self.slot(py, number)?;
         slot.parked = Some(parked);
         slot.is_changed = true;
         self.state.parked.insert(number);
         self.state.touched.insert(number);
-        Ok(true)
+        Ok(())
     }
 
     /// `admission.accept_ahead` (PP-6). False: Python has to refuse it.
@@ -395,7 +413,7 @@ impl Replica {
     }
 }
 
-fn is_refusal(py: Python<'_>, error: &PyErr) -> PyResult<bool> {
+pub fn is_refusal(py: Python<'_>, error: &PyErr) -> PyResult<bool> {
     let errors = py.import(pyo3::intern!(py, "quorate.errors"))?;
     let kinds = (get!(errors, AuthenticationFailed), get!(errors, MalformedMessage));
     Ok(error.is_instance(py, &kinds.0) || error.is_instance(py, &kinds.1))

@@ -34,8 +34,8 @@ impl Replica {
         }
         self.reconsider_parked();
         self.conclude(py)?;
-        if self.proposal_due().is_some_and(|due| self.state.now >= due) {
-            return self.leave(py);
+        if self.settle_missing_proposals(py)? {
+            self.conclude(py)?;
         }
         self.restate(py)?;
         if self.has_to_leave_view() {
@@ -60,7 +60,7 @@ impl Replica {
         if self.settle_awaits(py)? && !get!(self.python.objects.guard.bind(py), restart_cause).is_none() {
             return self.leave(py); // GUARD-8
         }
-        if !self.has_nothing_to_repeat() {
+        if !self.push_batches(py)? || !self.has_nothing_to_repeat() {
             self.ask(py, |known| &known.settle_retransmission)?;
         }
         self.restate(py)?;
@@ -88,7 +88,7 @@ impl Replica {
             state.hashing.map(|_| state.now),
             state.commits_due,
             ring,
-            self.proposal_due(),
+            self.proposals_due().map(|(_, due)| due).min(),
             self.pass_on_at(),
             proposal,
             reads,
@@ -187,9 +187,6 @@ impl Replica {
     /// Whether `retransmission.settle` would send nothing. Then what else it does is done here.
     fn has_nothing_to_repeat(&mut self) -> bool {
         let now = self.state.now;
-        if self.state.reach.last_pushed.is_some_and(|number| self.state.log.highest_proposed > number) {
-            return false; // PP-8
-        }
         if self.state.last_announced.is_some_and(|number| self.state.last_executed > number) {
             return false; // DEC-3
         }

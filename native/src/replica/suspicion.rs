@@ -1,5 +1,4 @@
-//! `core.suspicion`: what the normal case tells of the primary's work (`watch`), and `timers`. Also the
-//! deadlines of `missing_proposals`.
+//! `core.suspicion`: what the normal case tells of the primary's work (`watch`), and `timers`.
 
 use pyo3::prelude::*;
 
@@ -7,9 +6,6 @@ use super::batch::Batch;
 use super::state::Timed;
 use super::{Replica, Turn};
 
-/// See `missing_proposals`.
-const AHEAD_MAX: u64 = 16;
-const EAGER_TIMEOUTS: i64 = 10;
 /// Microseconds for each mebibyte of requests that waits (TIMER-10).
 const TIME_FOR_A_MEBIBYTE: i64 = 250_000;
 /// See `timers` (TIMER-14).
@@ -33,23 +29,6 @@ impl Replica {
             self.watch_clock(batch, since, is_vouched);
         }
         Ok(())
-    }
-
-    /// `missing_proposals.accepted`.
-    fn proposal_accepted(&mut self, number: u64, since: i64) -> i64 {
-        let Some(heard) = self.stop_waiting_for(number) else { return self.state.now };
-        let is_fetched = self.known_slot(number).frame.as_ref().is_none_or(|frame| frame.is_empty());
-        if is_fetched || since > heard + self.patience() {
-            self.state.reach.eager_until = self.state.now + EAGER_TIMEOUTS * self.state.timers.base;
-        }
-        heard
-    }
-
-    /// Returns when f + 1 others had the proposal, if this backup has waited for it.
-    pub fn stop_waiting_for(&mut self, number: u64) -> Option<i64> {
-        let (_, since) = self.state.reach.vouched.remove(&number)?;
-        self.state.reach.is_changed = true;
-        Some(since)
     }
 
     /// `unequal_primary.is_past`.
@@ -146,21 +125,5 @@ impl Replica {
             || state.pace.is_slow
             || state.reach.is_two_faced
             || state.kept_out_from.is_some_and(|number| number <= state.last_executed)
-    }
-
-    /// `missing_proposals.is_awaited`.
-    pub fn is_proposal_awaited(&self) -> bool {
-        self.state.reach.vouched.iter().any(|(number, _)| *number > self.state.last_executed)
-    }
-
-    /// The earliest of `missing_proposals.due_times`. Python fetches the batch (PP-7).
-    pub fn proposal_due(&self) -> Option<i64> {
-        let state = &self.state;
-        let first = state.last_executed.max(state.log.low_watermark).max(state.log.covered) + 1;
-        let is_next = |number| (first..=state.last_executed + AHEAD_MAX).contains(number);
-        let missing =
-            state.reach.vouched.iter().filter(|(number, _)| is_next(number) && !state.parked.contains(number));
-        let since = missing.map(|(_, (_, since))| *since).min()?;
-        Some(since + if state.now < state.reach.eager_until { 0 } else { self.patience() })
     }
 }

@@ -317,7 +317,7 @@ impl Slot {
 }
 
 impl Parked {
-    fn taken_over(parked: &Object<'_>) -> PyResult<Option<Self>> {
+    pub fn taken_over(parked: &Object<'_>) -> PyResult<Option<Self>> {
         let bytes = |object: Object<'_>| -> PyResult<Bytes> { Ok(Bytes::copy_from_slice(object.extract()?)) };
         let Some(proposal) = Proposal::read(bytes(get!(field(parked, 1)?, data))?) else { return Ok(None) };
         if proposal.data.len() != get!(field(parked, 1)?, size).extract::<usize>()? {

@@ -11,7 +11,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use super::effects::{take_proposal, Effect};
-use super::{LeftOver, NormalCase};
+use super::{LeftOver, NormalCase, Received};
 use crate::clocks;
 use crate::failure::raise_if_failed;
 use crate::journal::{Journal, Kept, Record, VotesWriter};
@@ -236,8 +236,11 @@ impl Turns {
         let (now, wall) = (began - calm.left_out, clocks::wall());
         let rules = self.rules.get();
         let asked = rules.replica()?.asked;
-        let (frames, users, has_come) =
+        let Received { left: frames, refused, users, has_come } =
             rules.receive_from(py, &mut *self.sockets.try_borrow_mut(py)?, FRAMES_MAX, now, wall)?;
+        for link_and_frame in refused {
+            self.driver.bind(py).call_method1(intern!(py, "refuse"), link_and_frame)?;
+        }
         if !frames.is_empty() || !users.is_empty() {
             return Ok(Some(Left { frames, users }));
         }

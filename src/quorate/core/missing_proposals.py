@@ -80,8 +80,13 @@ def settle(core: Core) -> None:
 
 def batch_of(core: Core, digest: bytes) -> OpenBatch | None:
     """Return a batch that the log holds, or that a peer has pushed."""
+    return core.log.batch(digest) or pushed_batch(core, digest)
+
+
+def pushed_batch(core: Core, digest: bytes) -> OpenBatch | None:
+    """Return a batch that a peer has pushed (PP-8)."""
     pushed = (batch for batches in core.reach.pushed_here.values() for batch in batches if batch.digest == digest)
-    return core.log.batch(digest) or next(pushed, None)
+    return next(pushed, None)
 
 
 def accepted(core: Core, slot: Slot, since: int) -> int:

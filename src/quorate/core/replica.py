@@ -144,16 +144,7 @@ class Replica:
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
         """Handle one authenticated message. Call `settle` after one or more messages to get the effects."""
-        core = self._core
-        core.now, core.wall = now, wall
-        handler = DISPATCH[core.mode].get(type(opened.message))
-        if handler is None or core.guard.must_restart():
-            return
-        reason = admission.accept_frame(opened)
-        if reason is None:
-            handler(core, opened)
-        else:
-            core.refuse(type(opened.message).__name__, reason, getattr(opened.message, "replica", None))
+        receive(self._core, opened, now, wall)
 
     def take(self, frame: bytes, peer: int | None, key: bytes, now: int, wall: int) -> bool:
         """Try to authenticate and handle a raw frame from replica *peer*, or client *key*, on the fast path.
@@ -304,6 +295,19 @@ class Replica:
     def report(self) -> ReplicaReport:
         """Return a snapshot of this replica's status."""
         return report_of(self._core)
+
+
+def receive(core: Core, opened: Opened, now: int, wall: int) -> None:
+    """Pass one authenticated message to its handler in the replica's mode."""
+    core.now, core.wall = now, wall
+    handler = DISPATCH[core.mode].get(type(opened.message))
+    if handler is None or core.guard.must_restart():
+        return
+    reason = admission.accept_frame(opened)
+    if reason is None:
+        handler(core, opened)
+    else:
+        core.refuse(type(opened.message).__name__, reason, getattr(opened.message, "replica", None))
 
 
 def take_turn(core: Core) -> None:

@@ -38,6 +38,9 @@ class TurnTaker(Protocol):
         """Finish in Python an event loop turn that native code started at *began*. *users* are newly active client
         links."""
 
+    def refuse(self, link: Link, frame: bytes) -> None:
+        """Count a frame whose MAC is wrong."""
+
     def set_alarm(self, deadline: int) -> None:
         """Schedule an event loop turn no later than *deadline*."""
 
@@ -137,6 +140,10 @@ class CompiledDriver(Outlet):
         """Finish in Python an event loop turn that native code started, and process its remaining frames."""
         self.node.go_on(map(self._switchboard.link, users), began)
         self._switchboard.work(received)
+
+    def refuse(self, link: int, frame: bytes) -> None:
+        """Count a frame whose MAC is wrong. It needs no event loop turn in Python, or a liar could force one."""
+        self.node.refuse(self._switchboard.link(link), frame)
 
     def set_alarm(self, deadline: int) -> None:
         """Schedule an event loop turn no later than *deadline*."""

@@ -38,6 +38,12 @@ def test_both_do_the_same_with_the_default_settings(profile: str) -> None:
     assert checked_seed(1, Campaign(profile, rules="compared", defaults=True)).verdict is Verdict.CONFORMS
 
 
+@pytest.mark.parametrize(("seed", "second"), [(39, ()), (47, ("improvise",))])
+def test_both_push_and_accept_the_same_batches_when_backups_are_left_out(seed, second) -> None:
+    campaign = Campaign("traitors", strategies=("partial-macs", *second), rules="compared", defaults=True)
+    assert checked_seed(seed, campaign).verdict is Verdict.CONFORMS
+
+
 @pytest.mark.parametrize("seed", range(3))
 def test_both_do_the_same_among_twins(seed: int) -> None:
     assert run_scenario(sample(4, 4, seed), "compared").verdict is None
