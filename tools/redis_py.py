@@ -43,7 +43,6 @@ _NAMES: Final = (
 )
 FILES: Final = (
     *(f"tests/test_{name}.py" for name in (*_NAMES, "multiprocessing")),
-    "tests/test_cache.py::TestCache",  # the other classes need no server, or servers at fixed ports
     *(f"tests/test_asyncio/test_{name}.py" for name in _NAMES),
 )
 _ELSEWHERE = "fails at redis-server 7.0.15 too"

@@ -105,7 +105,6 @@ class Connection:
         "_roster",
         "_scanner",
         "_singly",
-        "_tag",
         "_transaction",
         "_unanswered",
         "complaint",
@@ -129,8 +128,6 @@ class Connection:
         """The raw commands of the operation in progress. Empty: there is none."""
         self._transaction = b""
         """The raw commands between MULTI and EXEC, while EXEC is in progress."""
-        self._tag = b""
-        """The tag of the write in progress, if any client tracks keys."""
         self._denied: list[str] = []
         """The commands that scripts in the current operation may not call."""
         self._singly: deque[bytes] = deque()
@@ -202,7 +199,6 @@ class Connection:
         self.is_generous = False
         commands, self._unanswered = self._unanswered, b""
         transaction, self._transaction = self._transaction, b""
-        tag, self._tag = self._tag, b""
         self._blocked = self.waits_for = None
         if finish is None and not self.is_reading and (audiences := self._roster.listening()):
             result = with_receivers(commands, result, audiences)
@@ -211,7 +207,7 @@ class Connection:
         if self._blocked is None:
             self._note(commands, transaction, result if finish is None or transaction else reply)
         if self._roster.trackers and not self.is_reading:
-            self._roster.announce_written(self.session, transaction or commands, tag)
+            self._roster.announce_written(self.session, transaction or commands)
 
     def refusal_by_now(self) -> bytes | None:
         """Return an error reply if the user's current ACL rules forbid the operation in progress, or None."""
@@ -280,7 +276,7 @@ class Connection:
         transaction, self._transaction = self._transaction, b""
         self._finish = self._blocked = self.waits_for = None
         self.is_generous = False
-        self._unanswered = self._tag = b""
+        self._unanswered = b""
         if not isinstance(failure, PermissionDenied):
             reply = describe_failure(failure) * len(commands)
         elif len(commands) == 1:
@@ -433,7 +429,8 @@ class Connection:
         self.is_reading = only_reads(commands)
         if (tracking := self.session.tracking) is not None:
             self._roster.remember(self.session, tracking, commands)
-        return self._restricted(self._sourced(encode_pipeline(self.session, commands)), commands)
+            return self._restricted(self._sourced(encode_pipeline(self.session, commands)), commands)
+        return self._restricted(encode_pipeline(self.session, commands), commands)
 
     def _restricted(self, operation: bytes, commands: bytes) -> bytes:
         """Wrap *operation*, if needed, so that the replicas enforce the user's ACL rules inside its scripts."""
@@ -441,9 +438,11 @@ class Connection:
         return encode_operation(Restricted(self._denied, operation)) if self._denied else operation
 
     def _sourced(self, operation: bytes) -> bytes:
-        """Tag a write, so that `tracking` recognizes it when the cluster reports it."""
-        self._tag = self._roster.tag_for_write(self.session) if self._roster.trackers and not self.is_reading else b""
-        return encode_operation(Sourced(self._tag, operation)) if self._tag else operation
+        """Tag a write with its source, so that a client with NOLOOP can recognize its own changes."""
+        tracking = self.session.tracking
+        if self.is_reading or tracking is None or not tracking.source:
+            return operation
+        return encode_operation(Sourced(tracking.source, operation))
 
     def _execute(self, command: Command) -> bytes | None:
         """EXEC: send the queued commands with the versions of the watched keys."""

@@ -180,19 +180,6 @@ class Roster:
         """Return a user's CLIENT TRACKING state, creating it if needed."""
         return self.trackers.setdefault(user.name, Tracker())
 
-    def source_of(self, session: Session) -> bytes:
-        """Return eight bytes that tell a session from those of all gateways."""
-        return (int.from_bytes(self.run_id) ^ session.number).to_bytes(len(self.run_id))
-
-    def tag_for_write(self, session: Session) -> bytes:
-        """Return a tag that nobody can predict, or empty bytes if no client tracks keys."""
-        if not any(self.trackers.values()):
-            return b""
-        tag = self.source_of(session) + secrets.token_bytes(8)
-        for tracker in filter(None, self.trackers.values()):
-            tracker.expect(tag)
-        return tag
-
     def announce(
         self, tracker: Tracker, keys: list[bytes] | None, source: bytes = b"", *, is_certain: bool = True
     ) -> None:
@@ -209,16 +196,17 @@ class Roster:
         if surplus := tracking.tracker.surplus():
             self.announce(tracking.tracker, surplus, is_certain=False)
 
-    def announce_written(self, session: Session, commands: bytes, tag: bytes = b"") -> None:
+    def announce_written(self, session: Session, commands: bytes) -> None:
         """Send invalidations for the keys that a local client's RESP-encoded *commands* may have changed."""
+        source = session.tracking.source if session.tracking else b""
         if not any(self.trackers.values()):
             return
         keys, are_all = keys_written(commands)
         for name, tracker in self.trackers.items():
             if are_all and name == session.user.name:  # a refused flush must not empty the caches of other users
-                self.announce(tracker, None, tag, is_certain=False)
+                self.announce(tracker, None, is_certain=False)
             elif keys:
-                self.announce(tracker, keys, tag, is_certain=False)
+                self.announce(tracker, keys, source, is_certain=False)
 
     def _invalidate(self, reader: Reader, keys: list[bytes] | None) -> None:
         tracking = reader.tracking

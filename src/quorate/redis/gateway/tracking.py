@@ -2,20 +2,16 @@
 
 A tracking client is notified when a key changes that it has read since the key's last invalidation. With BCAST it is
 notified for every key that has one of its prefixes. `tracking_feed` fetches the changes from the cluster, including
-those made through other gateways.
-
-A local client's write is announced as soon as it is answered, to the readers of the keys that it names. Whoever reads
-them later sees that write. So it carries a unique tag, by which the cluster's report of it is not announced again.
+those made through other gateways. A local client's write is announced at once, and again when the cluster reports it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
 from quorate.redis.engine.catalogue import command_for
-from quorate.redis.engine.changes import KEYS_BYTES_MAX
 from quorate.redis.engine.command import Kind
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.permission import keys_of
@@ -24,9 +20,6 @@ from quorate.redis.gateway.tools.statistics import words_of
 
 KEYS_MAX: Final = 1_000_000
 """Maximum number of tracked keys, as in Redis. Beyond it, the oldest keys are invalidated."""
-_ANNOUNCED_MAX: Final = 1024
-"""Maximum number of local writes that wait for the cluster's report. Beyond it, the oldest are announced twice."""
-_NO_KEYS: Final = frozenset[bytes]()
 _CHANNEL: Final = b"__redis__:invalidate"
 """The channel on which a RESP2 client receives redirected invalidations."""
 
@@ -42,7 +35,7 @@ class Tracking:
     choice: bytes = b""
     """The tracking mode: empty, OPTIN (only reads after CLIENT CACHING YES) or OPTOUT (all but those after NO)."""
     source: bytes = b""
-    """For NOLOOP, the start of the tags on the client's own writes (`operation.Sourced`)."""
+    """For NOLOOP, the tag on the client's own writes (`operation.Sourced`), for which it is not notified."""
     redirect: int = 0
     """The id of the client that receives the invalidations instead, or 0."""
     is_redirect_broken: bool = False
@@ -53,10 +46,6 @@ class Tracking:
     def takes(self) -> bool:
         """Whether to track the keys that the next command reads."""
         return not self.is_broadcast and (not self.choice or self.is_next_chosen == (self.choice == b"OPTIN"))
-
-    def ignores(self, source: bytes) -> bool:
-        """Whether NOLOOP is on, and the write with the tag *source* is the client's own."""
-        return bool(self.source) and source.startswith(self.source)
 
     def broadcasts(self, key: bytes) -> bool:
         """Whether BCAST is on and covers *key*."""
@@ -76,8 +65,6 @@ class Tracker:
     def __init__(self) -> None:
         self.position = 0
         """The number of the last change that was announced."""
-        self._announced: dict[bytes, frozenset[bytes] | None] = {}
-        """By tag, the announced keys of each local write that the cluster has yet to report. None means all."""
         self._sessions: dict[int, Reader] = {}
         self._readers: dict[bytes, set[int]] = {}
         """For each key, the sessions that have read it since its last invalidation."""
@@ -103,7 +90,6 @@ class Tracker:
         self._sessions.pop(session.number, None)
         if not self._sessions:
             self._readers.clear()
-            self._announced.clear()
 
     def remember(self, session: Reader, tracking: Tracking, commands: bytes, is_transaction: bool = False) -> None:
         """Record the session as a reader of the keys in the RESP-encoded *commands*."""
@@ -118,58 +104,32 @@ class Tracker:
         """Return the oldest tracked keys in excess of `KEYS_MAX`."""
         return [key for key, _ in zip(self._readers, range(len(self._readers) - KEYS_MAX), strict=False)]
 
-    def expect(self, tag: bytes) -> None:
-        """Note a local write before it is sent. Its tag counts only until the report, which shows it to all clients."""
-        self._announced[tag] = _NO_KEYS
-        if len(self._announced) > _ANNOUNCED_MAX:
-            del self._announced[next(iter(self._announced))]
-
-    def due_tags(self) -> list[bytes]:
-        """Return the tags of the announced writes. The next report has those that changed anything."""
-        return [tag for tag, keys in self._announced.items() if keys != _NO_KEYS]
-
-    def forget(self, tags: list[bytes]) -> None:
-        """Stop waiting for the report of these writes."""
-        for tag in tags:
-            self._announced.pop(tag, None)
-
     def announce(
         self, keys: list[bytes] | None, source: bytes = b"", *, is_certain: bool = True
     ) -> Iterator[tuple[Reader, list[bytes] | None]]:
         """Yield (session, keys) for each client to notify of a change to *keys*, or to all keys if None.
 
-        If not *is_certain*, the keys may be unchanged, so BCAST clients wait for the cluster's report.
+        If not *is_certain*, the keys may be unchanged, so only their readers are notified, and no BCAST clients.
         """
-        told: dict[int, list[bytes] | None] = {}
-        if not is_certain:
-            told |= self._take_readers(keys, source)
-            if source in self._announced and sum(map(len, keys or ())) <= KEYS_BYTES_MAX:  # more is reported as a flush
-                self._announced[source] = None if keys is None else frozenset(keys)
-        else:
-            if (announced := self._announced.pop(source, _NO_KEYS)) is not None:
-                told |= self._take_readers(keys and [key for key in keys if key not in announced], source)
-            told |= self._broadcasts(keys, source)
-        yield from ((self._sessions[number], changed) for number, changed in told.items() if changed != [])
-
-    def _take_readers(self, keys: list[bytes] | None, source: bytes) -> Mapping[int, list[bytes] | None]:
-        """Stop tracking *keys*, and return them by the sessions to notify."""
         if keys is None:
+            numbers = self._sessions.keys() & (self._sessions if is_certain else set().union(*self._readers.values()))
             self._readers.clear()
-            return {number: None for number in self._sessions if not self._tracking(number).is_broadcast}
+            yield from [(self._sessions[number], None) for number in numbers]
+            return
         told: dict[int, list[bytes]] = {}
         for key in keys:
             readers = self._readers.pop(key, set()) & self._sessions.keys()
-            if own := {number for number in readers if self._tracking(number).ignores(source)}:
+            own = {number for number in readers if source and self._tracking(number).source == source}
+            if own:
                 self._readers[key] = own
             for number in readers - own:
                 told.setdefault(number, []).append(key)
-        return told
-
-    def _broadcasts(self, keys: list[bytes] | None, source: bytes) -> Iterator[tuple[int, list[bytes] | None]]:
-        for number in self._sessions:
-            tracking = self._tracking(number)
-            if tracking.is_broadcast and (keys is None or not tracking.ignores(source)):
-                yield number, keys and list(filter(tracking.broadcasts, keys))
+        if is_certain:
+            for number in self._sessions:
+                tracking = self._tracking(number)
+                if tracking.is_broadcast and not (source and tracking.source == source):
+                    told[number] = list(filter(tracking.broadcasts, keys))
+        yield from ((self._sessions[number], changed) for number, changed in told.items() if changed)
 
     def _tracking(self, number: int) -> Tracking:
         tracking = self._sessions[number].tracking

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import permutations
+from typing import Final
 
 from quorate.redis.engine.errors import NOT_AN_INTEGER, SYNTAX, CommandError
 from quorate.redis.engine.numbers import parse_integer
@@ -10,6 +11,8 @@ from quorate.redis.gateway import replies
 from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tracking import Tracking
+
+_SOURCE_BYTES: Final = 8
 
 
 def turns_on(arguments: list[bytes]) -> bool:
@@ -30,7 +33,7 @@ def read_tracking(session: Session, roster: Roster, words: list[bytes]) -> Track
                     raise CommandError("ERR You can't specify both OPTIN mode and OPTOUT mode")
                 tracking.choice = option
             case b"NOLOOP":
-                tracking.source = roster.source_of(session)
+                tracking.source = roster.run_id + session.number.to_bytes(_SOURCE_BYTES, "big")
             case b"PREFIX" if (prefix := next(rest, None)) is not None:
                 tracking.prefixes.append(prefix)
             case b"REDIRECT" if (text := next(rest, None)) is not None:

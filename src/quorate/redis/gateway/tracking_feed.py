@@ -47,7 +47,6 @@ class TrackingFeed:
                 if clock() - renewed_at > RENEWAL_SECONDS:
                     decode_position(await self._invoker.submit(TRACK, _ANSWER_SECONDS))
                     renewed_at = clock()
-                due = self._tracker.due_tags()
                 question = encode_operation(Changes(self._tracker.position))
                 answer = await self._invoker.submit(question, _ANSWER_SECONDS, only_reads=True)
                 changed = decode_changed(answer)
@@ -57,7 +56,6 @@ class TrackingFeed:
                 continue
             for change in [_ALL] if changed.are_missing else changed.changes:
                 self._announce(self._tracker, change)
-            self._tracker.forget(due)
             is_new = changed.position != self._tracker.position
             self._tracker.position = changed.position
             if not is_new:
