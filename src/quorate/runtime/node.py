@@ -11,7 +11,6 @@ from typing import Final, Protocol
 
 from quorate.core.effects import Effect
 from quorate.core.ports import Opened
-from quorate.errors import require
 from quorate.messages.proofs import ForProofs
 from quorate.messages.protocol import FetchBackup, FetchLog, Inspect, Status, StepDown
 from quorate.messages.reasons import Code, Reason
@@ -206,7 +205,7 @@ class Node:
 
     def refuse(self, link: Link, frame: bytes) -> None:
         """Count a frame in which native code has found a wrong MAC."""
-        require(self._reception.open(link, frame) is None, "both cores refuse the same MACs")
+        self._reception.open(link, frame)  # refuses it too, and names the reason
 
     def set_alarm(self, deadline: int) -> None:
         """Schedule an event loop turn no later than *deadline*."""
