@@ -3,7 +3,7 @@
 import pytest
 
 from quorate.admin.primary import obstacle
-from quorate.monitor.placement import advice, delays_between
+from quorate.monitor.placement import note_on_primary
 from support.answers import SILENT, answers_of, health_of
 
 
@@ -12,7 +12,7 @@ def advice_for(configuration, primary, ping):
     for own, answer in enumerate(answers):
         for peer, heard in answer["peers"].items():
             heard["ping_seconds"] = ping(own, int(peer))
-    return advice(delays_between(health_of(configuration, answers).replicas), 4, primary)
+    return note_on_primary(health_of(configuration, answers).replicas, primary)
 
 
 def test_only_a_large_gain_is_advised(cluster_folder):
@@ -27,7 +27,10 @@ def test_only_a_large_gain_is_advised(cluster_folder):
 
 
 def test_without_measurements_there_is_no_advice(cluster_folder):
-    assert delays_between(health_of(cluster_folder.configuration, [*answers_of(4)[:3], SILENT]).replicas) is None
+    configuration = cluster_folder.configuration
+    assert "is unknown" in note_on_primary(health_of(configuration, [*answers_of(4)[:3], SILENT]).replicas, 0)
+    assert "is unknown" in advice_for(configuration, 0, lambda own, peer: None if (own, peer) == (1, 2) else 0.2)
+    assert advice_for(configuration, 0, lambda own, peer: None if (own, peer) == (1, 2) else 0.001) is None
 
 
 @pytest.mark.parametrize(

@@ -154,9 +154,8 @@ def _why_out(replica: Replica, report: Health) -> str | None:
 
 
 def _links(case: _Case) -> Trial:
-    delays, primary = placement.delays_between(case.replicas), case.report.primary
-    advice = None if delays is None or primary is None else placement.advice(delays, case.report.n, primary)
-    notes = [] if advice is None else [Finding("note", advice)]
+    note = None if case.report.primary is None else placement.note_on_primary(case.replicas, case.report.primary)
+    notes = [] if note is None else [Finding("note", note)]
     return Trial(case.is_comparable, _all("now", describe_links(case.report.dead_links)) + notes)
 
 

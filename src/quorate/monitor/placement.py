@@ -18,6 +18,16 @@ Delays = dict[tuple[int, int], float]
 """The seconds that a message takes from one replica to another."""
 
 
+def note_on_primary(replicas: Sequence[Replica], primary: int) -> str | None:
+    """Return the advice to move the primary, or that long links are not measured well enough to give any."""
+    if (delays := delays_between(replicas)) is not None:
+        return advice(delays, len(replicas), primary)
+    pings = (heard.ping_seconds or 0 for one in replicas for heard in (one.peers or {}).values())
+    if max(pings, default=0) < 2 * GAIN_SECONDS:
+        return None
+    return "which replica would be the fastest primary is unknown, until all are up and have measured their links"
+
+
 def delays_between(replicas: Sequence[Replica]) -> Delays | None:
     """Return the delays, or None unless all links are measured. The slower figure of a link's two ends counts, so no
     replica can make itself look closer."""
