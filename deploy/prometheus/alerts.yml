@@ -69,7 +69,11 @@ groups:
         annotations: {summary: "The gateway at {{ $labels.instance }} does not hear replica {{ $labels.peer }}"}
 
       - alert: QuorateViewsChange
-        expr: min by (cluster_id) (increase(quorate_view_changes_total[15m])) > 4
+        expr: >-
+          min by (cluster_id) (
+            increase(quorate_view_changes_total[15m]) - increase(quorate_hand_overs_total[15m])
+            or increase(quorate_view_changes_total[15m])
+          ) > 4
         labels: {severity: warning}
         annotations: {summary: "The primary is replaced again and again"}
 

@@ -213,6 +213,14 @@ tests:
           - exp_labels: {severity: "warning", cluster_id: "a"}
             exp_annotations: {summary: "The primary is replaced again and again"}
 
+  - name: the primary is moved again and again
+    interval: 1m
+    input_series:
+      - {series: 'quorate_view_changes_total{cluster_id="a",replica="0"}', values: 0+1x30}
+      - {series: 'quorate_hand_overs_total{cluster_id="a",replica="0"}', values: 0+1x30}
+    alert_rule_test:
+      - {eval_time: 25m, alertname: QuorateViewsChange}
+
   - name: states differ, and a certificate ends
     interval: 1m
     input_series:

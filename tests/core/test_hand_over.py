@@ -155,6 +155,17 @@ def test_timer_3_a_primary_that_leaves_while_a_request_waits_doubles_the_timeout
     assert {group.core(number).timers.timeout for number in (1, 2, 3)} == {2 * SECOND}
 
 
+@pytest.mark.parametrize(("waited", "hand_overs"), [(100, 1), (800, 0)])
+def test_a_primary_that_leaves_when_a_request_is_late_is_no_orderly_hand_over(waited, hand_overs) -> None:
+    group = Group()
+    group.stopped.add(0)
+    group.submit(group.request((), 0, 1))
+    group.advance(waited)
+    group.say(0, blank(group, 1, 0))
+    reports = [replica.report() for replica in group.replicas[1:]]
+    assert {(report.view_changes, report.hand_overs) for report in reports} == {(1, hand_overs)}
+
+
 def after_some_work(replica_count: int) -> tuple[Group, Client]:
     group = Group(replica_count)
     group.waits_for_quorum = True

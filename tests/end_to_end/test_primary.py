@@ -1,8 +1,11 @@
 """`quorate primary` on a running cluster."""
 
 import json
+import time
 
 import pytest
+
+from quorate.runtime.health.lookout import IDLE_INTERVAL, LOOK_SECONDS
 
 pytestmark = pytest.mark.processes
 
@@ -23,6 +26,16 @@ def test_vc_10_the_primary_moves_unless_a_replica_on_the_way_is_down(start_clust
     assert helpers.quorate("primary", shop, str(view % 4)).returncode == 0
     assert helpers.quorate("primary", shop, "4").returncode == 2
     assert cluster.redis().incr("visits") == 2
+
+
+def test_moves_of_the_primary_are_no_sign_of_trouble(start_cluster, helpers):
+    cluster = start_cluster().wait_until_up()
+    shop, view = str(cluster.directory), cluster.status()["view"]
+    for goal in view + 3, view + 6, view + 9:
+        assert helpers.quorate("primary", shop, str(goal % 4)).returncode == 0
+    time.sleep(IDLE_INTERVAL / 1e6 + 2 * LOOK_SECONDS)  # until the health checks have run
+
+    assert helpers.quorate("status", shop).returncode == 0
 
 
 @pytest.mark.long

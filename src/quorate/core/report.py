@@ -56,6 +56,8 @@ class ReplicaReport(Struct, frozen=True):
     """Bytes of batches kept for peers that are catching up after a state transfer (GC-2)."""
     forgotten_checkpoint: int = 0
     """A checkpoint with this replica's signature that its own records did not reach, or 0."""
+    hand_overs: int = 0
+    """How many of `view_changes` came from a primary that stepped down while nothing was late."""
 
 
 def report_of(core: Core) -> ReplicaReport:
@@ -90,6 +92,7 @@ def report_of(core: Core) -> ReplicaReport:
         is_catching_up=checkpoints.is_catching_up(core),
         backlog_bytes=core.backlog.size,
         forgotten_checkpoint=core.checkpoints.forgotten,
+        hand_overs=core.views.hand_overs,
     )
 
 

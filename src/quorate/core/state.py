@@ -118,6 +118,8 @@ class Views:
         """A valid NEW-VIEW that cannot be entered yet, as its checkpoint is not here."""
         self.changes = 0
         """Number of view changes since startup, for status reports."""
+        self.hand_overs = 0
+        """How many of these were orderly hand-overs."""
 
 
 class HandOvers:

@@ -123,6 +123,7 @@ class Report(Struct, frozen=True, kw_only=True):
     stable_checkpoint: Natural = 0
     state_digest: str = ""
     view_changes: Natural = 0
+    hand_overs: Natural = 0
     needs_state: bool = False
     waiting_requests: Natural = 0
     epoch: Natural | None = None

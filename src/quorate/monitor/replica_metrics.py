@@ -34,6 +34,7 @@ _GAUGES: Final = {
 }
 _COUNTERS: Final = {
     "view_changes": ("view_changes", "Views that it has left."),
+    "hand_overs": ("hand_overs", "Views that it has left because the primary stepped down while nothing was late."),
     "dropped_frames": ("dropped_frames", "Messages that found no open link, or a full queue."),
     "throttled_messages": ("throttled_messages", "Messages of heavy clients that it has held back."),
     "turns": ("turns", "Turns of the protocol, if it has the native extension."),

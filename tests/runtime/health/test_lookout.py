@@ -36,6 +36,7 @@ class FakeReport:
     last_executed: int = 7
     is_waiting: bool = False
     view_changes: int = 0
+    hand_overs: int = 0
     agreed_time: int = 0
     disk_alarm: bool = False
     forgotten_checkpoint: int = 0

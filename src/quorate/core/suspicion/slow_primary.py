@@ -31,9 +31,9 @@ Its own delay would lengthen the gap, and the agreement would seem to take no ti
 whole agreement falls into one turn. A slow primary cannot hide behind that: the first backups to get its proposal have
 to wait for votes, and a backup that it keeps waiting sees theirs in an earlier turn.
 
-Nor is it blamed for an overloaded machine, whose processes all run in bursts. Most agreements then fit into a burst, and
-many gaps do not. A backup knows this by its own timer, which rings late. It subtracts twice its recent *lateness* from
-each gap, since both the request and the proposal may have waited.
+Nor is it blamed for an overloaded machine, whose processes all run in bursts. Most agreements then fit into a burst,
+and many gaps do not. A backup knows this by its own timer, which rings late. It subtracts twice its recent *lateness*
+from each gap, since both the request and the proposal may have waited.
 
 A backup beside the client has a request at once, and its proposal a round trip later, with the votes of the others
 right behind. That is why the agreement alone does not show how far away the primary is.

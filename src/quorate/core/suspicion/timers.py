@@ -65,8 +65,19 @@ def on_view_left(core: Core) -> None:
 def is_handed_over_idle(core: Core) -> bool:
     """Whether the view ends because its primary stepped down while no work was pending. That does not double the
     timeout (TIMER-3)."""
-    is_handed_over = core.hand_overs.view == core.view or core.primary in leavers(core)
-    return is_handed_over and core.mode is Mode.NORMAL and not has_work(core)
+    return is_handed_over(core) and not has_work(core)
+
+
+def is_handed_over_in_time(core: Core) -> bool:
+    """Whether the view ends because its primary stepped down while nothing was late here. That is no sign of trouble,
+    unlike a primary that is merely the first whose timer expires."""
+    timers = core.timers
+    return is_handed_over(core) and (timers.timed is None or core.now < timers.started + timers.timeout // 2)
+
+
+def is_handed_over(core: Core) -> bool:
+    """Whether the view that this replica is in ends because its primary has left it."""
+    return core.mode is Mode.NORMAL and (core.hand_overs.view == core.view or core.primary in leavers(core))
 
 
 def has_work(core: Core) -> bool:

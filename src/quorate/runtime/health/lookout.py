@@ -60,6 +60,10 @@ class Report(Protocol):
         """Number of view changes since startup."""
 
     @property
+    def hand_overs(self) -> int:
+        """How many of these were orderly hand-overs."""
+
+    @property
     def agreed_time(self) -> int:
         """The agreed time, in microseconds since 1970."""
 
@@ -145,7 +149,7 @@ class HealthChecker:
 
     @property
     def recent_view_changes(self) -> int:
-        """Number of view changes in the last minute."""
+        """Number of view changes in the last minute, without the hand-overs."""
         since = self._clock.now() - MINUTE
         return sum(1 for moment in self._changed_at if moment >= since)
 
@@ -169,9 +173,10 @@ class HealthChecker:
         report = self._sources.report()
         if report.last_executed != self._executed or not report.is_waiting:
             self._executed, self._moved_at = report.last_executed, now
-        for _ in range(min(report.view_changes - self._changes, 1000)):
+        changes = report.view_changes - report.hand_overs
+        for _ in range(min(changes - self._changes, 1000)):
             self._changed_at.append(now)
-        self._changes = report.view_changes
+        self._changes = changes
         if report.forgotten_checkpoint:
             self._sources.mark_old_copy(report.forgotten_checkpoint)
         present = {condition.event: condition for condition in self._conditions(report)}
