@@ -141,7 +141,7 @@ def _backward(size: int, wanted: int, options: _Options) -> tuple[int, int]:
 
 
 def hscan(call: Call, arguments: list[bytes]) -> bytes:
-    """HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]"""
+    """HSCAN key cursor [MATCH pattern] [COUNT count]"""
     cursor = _cursor_argument(arguments[2])
     value: Any = call.database.read(arguments[1], dict)
     if value is None:

@@ -58,7 +58,7 @@ def _get_before_change(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def set_(call: Call, arguments: list[bytes]) -> bytes:
-    """SET key value [NX | XX | IFEQ old] [GET] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]"""
+    """SET key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]"""
     if len(arguments) == 3:
         call.database.put(arguments[1], arguments[2])
         return OK
