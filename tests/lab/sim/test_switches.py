@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from quorate.cli.laboratory.sim import sim
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
-from quorate.lab.sim.explore import Campaign
+from quorate.lab.sim.explore import Campaign, run_seed
 from quorate.lab.sim.switches import OFF
 from quorate.lab.sim.world import World
 
@@ -41,3 +41,8 @@ def test_several_are_off_at_once_and_the_command_says_so() -> None:
 def test_a_switch_that_there_is_not() -> None:
     with pytest.raises(ConfigurationError, match="--without mercy: there is no such switch; there are tentative-exec"):
         Campaign(without=("mercy",)).check()
+
+
+def test_a_request_that_the_budget_has_cut_short_may_stay_unanswered() -> None:
+    """Its client died, and the judge took it for executed whole or not at all."""
+    assert run_seed(97676301432, Campaign("everything")).verdict is None

@@ -118,6 +118,7 @@ class Judge:
         """Keys of the incident counters under which replicas have reported a damaged state."""
         self.revocations = Revocations(self.accuse)
         self._calls: list[Call] = []
+        self._lost: list[Attempt] = []
         self._promised: list[Attempt] = []
         """Acknowledged requests that no replica is yet known to have committed."""
         self.acknowledged: list[Attempt] = []
@@ -300,7 +301,7 @@ class Judge:
 
     def see_lost(self, attempt: Attempt) -> None:
         """Record a request whose outcome its client will never learn."""
-        self._record(attempt, END_OF_TIME, None)
+        self._lost.append(attempt)
 
     def see_results_lost(self) -> None:
         """Check that a correct client gave up on large results only if a replica may have lost them (DIG-6)."""
@@ -311,6 +312,8 @@ class Judge:
         """Check that every acknowledged request was executed, and that each register's history is linearizable."""
         for promise in self.promised():
             self.accuse("reply without execution", promise)
+        while self._lost:
+            self._record(self._executed_part(self._lost.pop()), END_OF_TIME, None)
         by_key: defaultdict[bytes, list[Call]] = defaultdict(list)
         for call in self._calls:
             by_key[key_of(call.operations[0])].append(call)
@@ -318,6 +321,12 @@ class Judge:
             if not is_linearizable(calls):
                 lines = "\n".join(f"    {_line(call)}" for call in unexplained_prefix(calls))
                 self.accuse("linearizability", f"register {key.decode()} has no linearization:\n{lines}")
+
+    def _executed_part(self, attempt: Attempt) -> Attempt:
+        """Cut an unanswered request after its last executed operation. A limit may have ended it there (EXEC-3)."""
+        executed = [at for at, one in enumerate(attempt.operations) if (attempt.public_key, one) in self._executed]
+        writes = [at for at in executed if self.is_said_once(attempt.public_key, attempt.operations[at])]
+        return attempt._replace(operations=attempt.operations[: writes[-1] + 1]) if writes else attempt
 
     def _record(self, attempt: Attempt, returned: int, results: tuple[bytes | None, ...] | None) -> None:
         """Split a request into its operations on each register. Operations that were not ordered are recorded one by
