@@ -117,8 +117,7 @@ class Judge:
         self.state_incidents: set[str] = set()
         """Keys of the incident counters under which replicas have reported a damaged state."""
         self.revocations = Revocations(self.accuse)
-        self._calls: list[Call] = []
-        self._lost: list[Attempt] = []
+        self._calls: list[tuple[Attempt, Call]] = []
         self._promised: list[Attempt] = []
         """Acknowledged requests that no replica is yet known to have committed."""
         self.acknowledged: list[Attempt] = []
@@ -301,7 +300,7 @@ class Judge:
 
     def see_lost(self, attempt: Attempt) -> None:
         """Record a request whose outcome its client will never learn."""
-        self._lost.append(attempt)
+        self._record(attempt, END_OF_TIME, None)
 
     def see_results_lost(self) -> None:
         """Check that a correct client gave up on large results only if a replica may have lost them (DIG-6)."""
@@ -312,21 +311,20 @@ class Judge:
         """Check that every acknowledged request was executed, and that each register's history is linearizable."""
         for promise in self.promised():
             self.accuse("reply without execution", promise)
-        while self._lost:
-            self._record(self._executed_part(self._lost.pop()), END_OF_TIME, None)
         by_key: defaultdict[bytes, list[Call]] = defaultdict(list)
-        for call in self._calls:
-            by_key[key_of(call.operations[0])].append(call)
+        for attempt, call in self._calls:
+            known = self._executed_part(attempt.public_key, call) if call.results is None else call
+            by_key[key_of(call.operations[0])].append(known)
         for key, calls in sorted(by_key.items()):
             if not is_linearizable(calls):
                 lines = "\n".join(f"    {_line(call)}" for call in unexplained_prefix(calls))
                 self.accuse("linearizability", f"register {key.decode()} has no linearization:\n{lines}")
 
-    def _executed_part(self, attempt: Attempt) -> Attempt:
-        """Cut an unanswered request after its last executed operation. A limit may have ended it there (EXEC-3)."""
-        executed = [at for at, one in enumerate(attempt.operations) if (attempt.public_key, one) in self._executed]
-        writes = [at for at in executed if self.is_said_once(attempt.public_key, attempt.operations[at])]
-        return attempt._replace(operations=attempt.operations[: writes[-1] + 1]) if writes else attempt
+    def _executed_part(self, client: bytes, call: Call) -> Call:
+        """Cut an unanswered call after its last executed write. A limit may have ended its request there (EXEC-3)."""
+        executed = [at for at, operation in enumerate(call.operations) if (client, operation) in self._executed]
+        writes = [at for at in executed if self.is_said_once(client, call.operations[at])]
+        return call._replace(operations=call.operations[: writes[-1] + 1]) if writes else call
 
     def _record(self, attempt: Attempt, returned: int, results: tuple[bytes | None, ...] | None) -> None:
         """Split a request into its operations on each register. Operations that were not ordered are recorded one by
@@ -341,7 +339,7 @@ class Judge:
         for positions in at_keys.values():
             operations = tuple(attempt.operations[at] for at in positions)
             learnt = None if results is None else tuple(results[at] or b"" for at in positions)
-            self._calls.append(Call(attempt.client, attempt.invoked, returned, operations, learnt))
+            self._calls.append((attempt, Call(attempt.client, attempt.invoked, returned, operations, learnt)))
 
     # What correct replicas trace
 
