@@ -119,7 +119,7 @@ class Views:
         self.changes = 0
         """Number of view changes since startup, for status reports."""
         self.hand_overs = 0
-        """How many of these were orderly hand-overs."""
+        """Number of view changes in which the primary stepped down while no request was late."""
 
 
 class HandOvers:
@@ -302,7 +302,7 @@ class Pace:
         self.worked_until = 0
         """Time until which peers may still be executing work that was slow here (TIMER-9)."""
         self.late_until = 0
-        """When the lateness of this replica's own timer is forgotten."""
+        """Time at which `slow_primary.lateness` will have fallen to 0."""
         self.shown: dict[int, int] = {}
         """The typical proposal delay of each replica when it was last the primary."""
         self.began = 0

@@ -19,7 +19,7 @@ Delays = dict[tuple[int, int], float]
 
 
 def note_on_primary(replicas: Sequence[Replica], primary: int) -> str | None:
-    """Return the advice to move the primary, or that long links are not measured well enough to give any."""
+    """Return `doctor`'s note: the advice to move the primary, or a remark that some long links are not measured."""
     if (delays := delays_between(replicas)) is not None:
         return advice(delays, len(replicas), primary)
     pings = (heard.ping_seconds or 0 for one in replicas for heard in (one.peers or {}).values())

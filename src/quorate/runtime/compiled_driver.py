@@ -142,7 +142,7 @@ class CompiledDriver(Outlet):
         self._switchboard.work(received)
 
     def refuse(self, link: int, frame: bytes) -> None:
-        """Count a frame whose MAC is wrong. It needs no event loop turn in Python, or a liar could force one."""
+        """Count a frame whose MAC is wrong. No Python turn is scheduled, so a liar cannot force one this way."""
         self.node.refuse(self._switchboard.link(link), frame)
 
     def set_alarm(self, deadline: int) -> None:

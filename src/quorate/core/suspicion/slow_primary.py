@@ -31,8 +31,8 @@ Its own delay would lengthen the gap, and the agreement would seem to take no ti
 whole agreement falls into one turn. A slow primary cannot hide behind that: the first backups to get its proposal have
 to wait for votes, and a backup that it keeps waiting sees theirs in an earlier turn.
 
-Nor is it blamed for an overloaded machine, whose processes all run in bursts. Most agreements then fit into a burst,
-and many gaps do not. A backup knows this by its own timer, which rings late. It subtracts twice its recent *lateness*
+Nor is it blamed for an overloaded machine, where all processes often wait for the CPU. Such waits can lengthen many
+gaps while the median agreement stays short. The backup's own timer is then late too. It subtracts twice that *lateness*
 from each gap, since both the request and the proposal may have waited.
 
 A backup beside the client has a request at once, and its proposal a round trip later, with the votes of the others
@@ -66,7 +66,7 @@ SLOWER: Final = 2
 LATENESS_MAX: Final = 100 * MILLISECOND
 """Maximum lateness that a backup takes into account."""
 LATENESS_LASTS: Final = 32
-"""Lateness is forgotten gradually, over so many times its length."""
+"""Decay time of a lateness, as a multiple of it: 100 ms of lateness fall to 0 within 3.2 s."""
 
 
 def watches(core: Core) -> bool:
@@ -75,7 +75,7 @@ def watches(core: Core) -> bool:
 
 
 def begin_turn(core: Core) -> None:
-    """Note how late the STATUS timer is, which rings regularly while requests wait. `LEAST` covers the usual jitter."""
+    """Record how late the periodic STATUS timer is. A delay of up to `LEAST` is normal jitter, and is ignored."""
     if core.timers.status_due:
         late = min(core.now - core.timers.status_due - LEAST, LATENESS_MAX)
         if late > 0:

@@ -69,8 +69,8 @@ def is_handed_over_idle(core: Core) -> bool:
 
 
 def is_handed_over_in_time(core: Core) -> bool:
-    """Whether the view ends because its primary stepped down while nothing was late here. That is no sign of trouble,
-    unlike a primary that is merely the first whose timer expires."""
+    """Whether the view ends because its primary stepped down before half of the timeout had passed here. A primary
+    also leaves when its own timer expires, and that has to count as trouble."""
     timers = core.timers
     return is_handed_over(core) and (timers.timed is None or core.now < timers.started + timers.timeout // 2)
 

@@ -61,7 +61,7 @@ class Report(Protocol):
 
     @property
     def hand_overs(self) -> int:
-        """How many of these were orderly hand-overs."""
+        """Number of view changes in which the primary stepped down while no request was late."""
 
     @property
     def agreed_time(self) -> int:
