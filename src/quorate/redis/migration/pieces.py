@@ -15,7 +15,7 @@ from quorate.redis.rdb.values import Identity
 PIECE_BYTES: Final = 1 << 18
 PIECE_ELEMENTS: Final = 2000
 """Target size of a piece, and its maximum number of elements."""
-_PARTS: Final = 1000
+_PARTS: Final = 998
 _PART_BYTES: Final = 32 << 10
 """Approximate limits on the number and the size of the elements in one command."""
 _FIRST_ELEMENTS: Final = 8
