@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate.admin.primary import obstacle
+from quorate.admin.primary import obstacle, why_not_begun
 from quorate.monitor.placement import note_on_primary
 from support.answers import SILENT, answers_of, health_of
 
@@ -47,3 +47,15 @@ def test_what_keeps_the_primary_from_moving(cluster_folder, changed, wanted, wor
     answers = [changed.get(replica, answer) for replica, answer in enumerate(answers_of(4))]
     why = obstacle(health_of(cluster_folder.configuration, answers), wanted)
     assert why is None if words is None else words in why
+
+
+@pytest.mark.parametrize(
+    ("changing", "why"),
+    [((), None), ((3,), None), ((0,), "replica 0 has not begun view 0"), ((2, 3), "no quorum has entered view 0")],
+)
+def test_a_view_has_begun_once_its_primary_and_a_quorum_are_in_it(cluster_folder, changing, why):
+    """Until then its primary would refuse to step down."""
+    answers = answers_of(4)
+    for replica in changing:
+        answers[replica]["status"] = "view-change"
+    assert why_not_begun(health_of(cluster_folder.configuration, answers)) == why

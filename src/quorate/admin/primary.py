@@ -13,10 +13,11 @@ import msgspec
 from quorate import features
 from quorate.client.aio import AsyncClient
 from quorate.client.inspection import new_nonce
-from quorate.core.quorum import primary_of
+from quorate.core.quorum import primary_of, quorums_of
 from quorate.errors import PermissionDenied, RequestRefused, RequestTimeout
 from quorate.messages.access import PermitAction, action_of_move
 from quorate.messages.protocol import StepDown, StepDownRefusal
+from quorate.messages.report import NORMAL
 from quorate.monitor.health import Health, assess, describe_report
 from quorate.monitor.survey import survey
 
@@ -46,6 +47,14 @@ def obstacle(report: Health, wanted: int) -> str | None:
     return None
 
 
+def why_not_begun(report: Health) -> str | None:
+    """Return why the cluster's view has not begun, or None once its primary and a quorum have entered it."""
+    entered = [replica for replica in report.voting if report.replicas[replica].status == NORMAL]
+    if report.primary not in entered:
+        return f"replica {report.primary} has not begun view {report.view}"
+    return f"no quorum has entered view {report.view}" if len(entered) < quorums_of(report.n).quorum else None
+
+
 async def move_primary(client: AsyncClient, wanted: int, timeout: float, tell: Callable[[str], None]) -> Health:
     """Make *wanted* the primary, and return the report that shows it. *timeout* is for each replica's answers.
 
@@ -56,9 +65,8 @@ async def move_primary(client: AsyncClient, wanted: int, timeout: float, tell: C
         raise RequestRefused(f"the primary stays: {why}. `quorate doctor` says more")
     assert report.view is not None
     goal = report.view + (wanted - report.view) % report.n
-    while (view := report.view) is not None and view < goal:
-        await _ask_to_step_down(client, primary_of(view, report.n), goal, timeout)
-        report = await _until_settled(client, view, wanted, timeout)
+    for view in range(min(report.view + 1, goal), goal + 1):
+        report = await _reach_view(client, view, goal, wanted, timeout)
         tell(f"replica {report.primary} leads view {report.view}")
     if report.primary != wanted or client.configuration.number != configuration.number:
         raise RequestRefused("a fault or a reconfiguration has changed the view meanwhile: run this command again")
@@ -83,15 +91,18 @@ async def _ask_to_step_down(client: AsyncClient, primary: int, goal: int, timeou
         raise NeedsApproval(PermitAction(own, action_of_move(client.configuration.number, goal, wanted)))
 
 
-async def _until_settled(client: AsyncClient, left: int, wanted: int, timeout: float) -> Health:
-    """Wait until a view after *left* has begun at all replicas that are needed for the rest of the way."""
+async def _reach_view(client: AsyncClient, view: int, goal: int, wanted: int, timeout: float) -> Health:
+    """Wait until *view* or a later one has begun. The primary of an earlier one is asked to step down until it has."""
     seconds = _SETTLE_TIMEOUTS * client.configuration.settings.view_change_timeout_ms / 1000
     end = time.monotonic() + seconds
     while True:
         report = await _health(client, timeout)
-        why = obstacle(report, wanted) if report.view != left else f"replica {report.primary} has not stepped down"
-        if why is None:
-            return report
+        if (why := obstacle(report, wanted) or why_not_begun(report)) is None:
+            assert report.view is not None
+            if report.view >= view:
+                return report
+            await _ask_to_step_down(client, primary_of(report.view, report.n), goal, timeout)
+            why = f"replica {report.primary} has not stepped down"
         if time.monotonic() >= end:
             raise RequestTimeout(f"after {seconds:g} seconds, {why}. `quorate doctor` says more")
         await asyncio.sleep(_POLL_SECONDS)
