@@ -25,7 +25,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "contract": {"messages"},
     "exit_codes": set(),
     "features": set(),
-    "host": set(),
+    "host": {"errors"},
     "messages": {"errors"},
     "settings": {"errors", "messages"},
     "config": {"errors", "messages", "settings"},

@@ -12,8 +12,8 @@ from typing import Any, Final, TypeVar
 import uvloop
 
 from quorate.client.aio import AsyncClient
-from quorate.client.thread_bridge import Outcome, start_real_thread
 from quorate.errors import RequestFailed
+from quorate.host.thread_bridge import Outcome, start_real_thread
 
 _Result = TypeVar("_Result")
 Work = Callable[[AsyncClient], Coroutine[Any, Any, _Result]]

@@ -19,11 +19,11 @@ from weakref import WeakSet
 
 from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS, connect
 from quorate.client.client_thread import ClientThread, Job, Work
-from quorate.client.thread_bridge import real_reentrant_lock, refuse_at_exit
 from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, seconds_to_send, timeout_of
 from quorate.client.waiting import CLOSED, ClientLimits, Operation, bytes_of
 from quorate.client.watches import Watch
 from quorate.errors import RequestFailed
+from quorate.host.thread_bridge import real_reentrant_lock, refuse_at_exit
 from quorate.objects.classes import NAMES
 from quorate.objects.opened import Pending, call_of_all, deletion, open_object, perform
 from quorate.proofs.receipt import Receipt

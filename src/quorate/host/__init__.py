@@ -1,1 +1,1 @@
-"""The operating system: portable system calls, durable files, and starting Quorate in another process."""
+"""The operating system: portable system calls, durable files, threads, and starting Quorate in another process."""
