@@ -12,6 +12,10 @@ import pytest
 
 import quorate
 from quorate.client import awaits
+from quorate.config import new_settings
+from quorate.folders.folder import create_cluster
+from quorate.local.addresses import LOOPBACK, free_ports
+from quorate.services.registry import SHORT_NAMES
 from support.clusters import RunningCluster
 from support.without_linux import hide_linux_from_children
 
@@ -27,7 +31,11 @@ hits = cluster.open(Counter, str(os.getpid()))
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory):
-    cluster = RunningCluster(tmp_path_factory.mktemp("clients") / "data", "--service", "objects")
+    """A client's folder. A quorum has replicas with a numeric address, and replicas whose name has to be looked up."""
+    directory = tmp_path_factory.mktemp("clients") / "data"
+    addresses = list(zip([LOOPBACK, "localhost"] * 2, free_ports(4), strict=True))
+    create_cluster(directory, addresses, SHORT_NAMES["objects"], new_settings())
+    cluster = RunningCluster(directory, "--service", "objects")
     try:
         yield cluster.wait_until_up().directory / "client"
     finally:
@@ -38,13 +46,13 @@ def run(program, folder):
     """What a program prints. It has to end by itself, and without a complaint."""
     command = [sys.executable, "-W", "ignore::DeprecationWarning", "-c", program, str(folder)]
     completed = subprocess.run(command, capture_output=True, text=True, timeout=100, check=False)
-    assert (completed.returncode, completed.stderr) == (0, "")
+    assert (completed.returncode, completed.stderr) == (0, ""), completed.stderr
     return completed.stdout.split()
 
 
 PATCH = "from gevent import monkey; monkey.patch_all()\n"
 GREENLETS = """
-import gevent
+import gc, gevent
 watch = cluster.watch(quorate.call(hits.value))
 assert next(watch) == 0
 waiting = gevent.spawn(lambda: next(total for total in watch if total == 50))
@@ -53,6 +61,9 @@ assert asyncio._get_running_loop() is None  # else Django refuses to use its dat
 with quorate.connect_sync(sys.argv[1]) as second:
     adding = [gevent.spawn(second.open(Counter, str(os.getpid())).add) for _ in range(50)]
     assert sorted(one.get() for one in adding) == list(range(1, 51))
+    assert [second.inspect(replica, 30)["replica_id"] for replica in range(4)] == [0, 1, 2, 3]
+# Two threads that create their hubs at the same time can deadlock in gevent's locks.
+assert [one for one in gc.get_objects() if type(one) is gevent.hub.Hub] == [gevent.get_hub()]
 print(waiting.get())
 
 def wait_briefly():

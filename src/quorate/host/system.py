@@ -18,6 +18,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from quorate.host.monkey_patch import unpatched
+
 IS_UNIX: Final = hasattr(os, "uname")
 """False on Windows, where only receipt verification is supported. It imports this module but calls nothing in it."""
 if IS_UNIX:
@@ -103,6 +105,18 @@ def short_path(folder: Path) -> Iterator[str]:
         os.close(descriptor)
 
 
+@contextmanager
+def borrowed_socket(descriptor: int) -> Iterator[socket.socket]:
+    """Yield a socket object for *descriptor*, which stays open. Unlike uvloop's, it is never one of gevent's."""
+    if descriptor < 0:
+        raise OSError(errno.EBADF, "the socket is closed")
+    borrowed = unpatched(socket, "socket")(fileno=descriptor)
+    try:
+        yield borrowed
+    finally:
+        borrowed.detach()
+
+
 def keep_alive(connected: socket.socket, idle: int, interval: int, *, timeout: int = 0) -> None:
     """Enable TCP keepalive: drop the connection if three probes after *idle* fail, or if data is not acknowledged
     within *timeout*. All times are in seconds, and a timeout of 0 is the system's default."""
@@ -124,8 +138,8 @@ def tcp_info(descriptor: int, size: int) -> bytes:
     """The first bytes of Linux's `struct tcp_info`. Empty on other systems."""
     if not IS_LINUX:
         return b""
-    with socket.fromfd(descriptor, socket.AF_INET, socket.SOCK_STREAM) as copy:
-        return copy.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, size)
+    with borrowed_socket(descriptor) as connected:
+        return connected.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, size)
 
 
 def terminate_with_parent(parent: int) -> None:

@@ -1,4 +1,4 @@
-"""How the blocking client's thread hands a result to its caller: another thread, a greenlet of gevent, or a task.
+"""Threads of the operating system, and how one hands a result to another thread, a greenlet of gevent, or a task.
 
 gevent's monkey patch turns threads into greenlets. An event loop in one of them would stop all others, or at best make
 them believe that they run under asyncio. So the client always has a thread of the operating system, and shares only
@@ -16,40 +16,32 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from threading import Thread
-from typing import Any, Final, Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
 from quorate.errors import RequestFailed
+from quorate.host.monkey_patch import is_patched, unpatched
 
 _Result = TypeVar("_Result")
 _WAIT_SECONDS_MAX: Final = 3600.0
 """Maximum length of one wait. gevent would report an unlimited wait as a deadlock, as it sees no other thread."""
 
 
-def _is_patched() -> bool:
-    monkey = sys.modules.get("gevent.monkey")
-    return monkey is not None and bool(monkey.is_anything_patched())
-
-
-def _original(name: str) -> Any:
-    return sys.modules["gevent.monkey"].get_original("_thread", name) if _is_patched() else getattr(_thread, name)
-
-
 def real_lock() -> _thread.LockType:
     """Return an operating system lock, even under gevent. Do not yield to another greenlet while holding it."""
-    return _original("allocate_lock")()  # type: ignore[no-any-return]
+    return unpatched(_thread, "allocate_lock")()  # type: ignore[no-any-return]
 
 
 def real_reentrant_lock() -> _thread.RLock:
     """Like `real_lock`, but reentrant, for code that a signal handler or finalizer may re-enter."""
-    return _original("RLock")()  # type: ignore[no-any-return]
+    return unpatched(_thread, "RLock")()  # type: ignore[no-any-return]
 
 
-def start_real_thread(run: Callable[[], None]) -> None:
+def start_real_thread(run: Callable[[], None], name: str = "quorate") -> None:
     """Start a thread of the operating system, for which the interpreter does not wait when it exits."""
-    if _is_patched():
-        _original("start_new_thread")(run, ())
+    if is_patched():
+        unpatched(_thread, "start_new_thread")(run, ())
     else:
-        Thread(target=run, name="quorate", daemon=True).start()
+        Thread(target=run, name=name, daemon=True).start()
 
 
 def refuse_at_exit() -> None:
@@ -105,7 +97,7 @@ class Outcome(Generic[_Result]):
         if self.is_done:
             return True
         refuse_at_exit()
-        wake, sleep = _for_a_greenlet() if is_cooperative and _is_patched() else _for_a_thread()
+        wake, sleep = _for_a_greenlet() if is_cooperative and is_patched() else _for_a_thread()
         left = math.inf if seconds is None else seconds
         deadline = time.monotonic() + left
         self._listeners.append(wake)

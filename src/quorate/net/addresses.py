@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import socket
 from collections.abc import Iterable
-from concurrent.futures import Future
 from contextlib import suppress
 from functools import lru_cache
 from ipaddress import ip_address
-from threading import Thread
 from time import monotonic
 from typing import Final
+
+from quorate.host.monkey_patch import unpatched
+from quorate.host.thread_bridge import Outcome, start_real_thread
 
 Addresses = list[tuple[str, int]]
 
@@ -30,9 +32,9 @@ class HostName:
 
     def __init__(self, host: str) -> None:
         self._host = host
-        self._thread = Thread()
-        self._lookup: Future[OSError | UnicodeError | None] = Future()
-        """The latest lookup. Its result is its error, which only matters while no address is known."""
+        self._lookup: Outcome[None] = Outcome()
+        """The latest lookup. Its error only matters while no address is known."""
+        self._lookup_pid: int | None = None
         self._overdue_at = 0.0
         self._known: list[str] = []
         self.reached: Final[dict[int, tuple[str, int] | None]] = {}
@@ -45,7 +47,7 @@ class HostName:
 
     @property
     def _is_looking_up(self) -> bool:
-        return self._thread.is_alive() and not self._lookup.done()  # a forked process has lost the thread
+        return self._lookup_pid == os.getpid() and not self._lookup.is_done  # a forked process has lost the thread
 
     async def addresses(self) -> list[str]:
         """Resolve the name, falling back to the cached addresses; the handshake detects a stale one. If the caller is
@@ -54,12 +56,12 @@ class HostName:
             return _resolve(self._host, socket.AI_NUMERICHOST)
         if not self._is_looking_up:
             self._start_lookup()
-        error = None
+        lookup = self._lookup
         with suppress(TimeoutError):
             async with asyncio.timeout(self._overdue_at - monotonic() if self._known else None):
-                error = await asyncio.wrap_future(self._lookup)
-        if error is not None and not self._known:
-            raise error
+                await lookup.wait_in_task()
+        if lookup.error is not None and not self._known:
+            raise lookup.error
         return self._known
 
     def _start_lookup(self) -> None:
@@ -67,18 +69,16 @@ class HostName:
             try:
                 self._known = _resolve(self._host)
             except (OSError, UnicodeError) as error:
-                lookup.set_result(error)
+                lookup.fail(error)
             else:
-                lookup.set_result(None)
+                lookup.succeed(None)
 
-        lookup: Future[OSError | UnicodeError | None] = Future()
-        lookup.set_running_or_notify_cancel()
-        thread = Thread(target=look_up, name="lookup", daemon=True)
+        lookup: Outcome[None] = Outcome()
         try:
-            thread.start()
+            start_real_thread(look_up, "lookup")
         except RuntimeError as error:
-            lookup.set_result(OSError(f"its name cannot be looked up: {error}"))
-        self._lookup, self._overdue_at, self._thread = lookup, monotonic() + KNOWN_SECONDS, thread
+            lookup.fail(OSError(f"its name cannot be looked up: {error}"))
+        self._lookup, self._overdue_at, self._lookup_pid = lookup, monotonic() + KNOWN_SECONDS, os.getpid()
 
 
 @lru_cache(_NAMES_MAX)
@@ -112,7 +112,7 @@ async def _is_loopback(host: str) -> bool:
 
 
 def _resolve(host: str, flags: int = 0) -> list[str]:
-    found = socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM, flags=flags)
+    found = unpatched(socket, "getaddrinfo")(host, 0, type=socket.SOCK_STREAM, flags=flags)
     addresses = []
     for family, _, _, _, where in found:
         address = str(where[0])

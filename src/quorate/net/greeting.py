@@ -78,8 +78,8 @@ class HandshakeProtocol(asyncio.Protocol):
         peer_name = transport.get_extra_info("peername")
         if peer_name:
             self.address = str(Address(*peer_name[:2]))
-        connected: socket.socket = transport.get_extra_info("socket")
-        with suppress(OSError):  # it was closed already: reading will tell
+        descriptor = transport.get_extra_info("socket").fileno()
+        with suppress(OSError), system.borrowed_socket(descriptor) as connected:  # if it is closed, reading will tell
             connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             # By default, a peer whose machine is gone would be noticed only after a quarter of an hour.
             system.keep_alive(connected, idle=5, interval=5, timeout=20)
