@@ -92,7 +92,7 @@ def report_of(core: Core) -> ReplicaReport:
         is_catching_up=checkpoints.is_catching_up(core),
         backlog_bytes=core.backlog.size,
         forgotten_checkpoint=core.checkpoints.forgotten,
-        hand_overs=core.views.hand_overs,
+        hand_overs=core.views.orderly_changes,
     )
 
 

@@ -118,7 +118,7 @@ class Views:
         """A valid NEW-VIEW that cannot be entered yet, as its checkpoint is not here."""
         self.changes = 0
         """Number of view changes since startup, for status reports."""
-        self.hand_overs = 0
+        self.orderly_changes = 0
         """Number of view changes in which the primary stepped down while no request was late."""
 
 

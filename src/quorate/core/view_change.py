@@ -50,7 +50,7 @@ def leave(core: Core, view: int) -> None:
             core.waiting.forget(request.client)
             if not core.auth.is_signed_request(frame) and core.hand_overs.view != core.view:
                 core.doubt(request.client)
-    core.views.hand_overs += timers.is_handed_over_in_time(core)
+    core.views.orderly_changes += timers.is_handed_over_in_time(core)
     timers.on_view_left(core)
     core.mode = Mode.VIEW_CHANGE
     core.views.view = view

@@ -34,7 +34,7 @@ def stop_clock(core: Core) -> None:
     core.outbox = []
     core.incidents.clear()
     core.refused_senders.clear()
-    core.views.changes = core.views.hand_overs = 0
+    core.views.changes = core.views.orderly_changes = 0
     core.answered_status.clear()
     core.answered_bytes.clear()
     core.repeated_until.clear()
