@@ -174,6 +174,14 @@ def test_a_long_remark_keeps_its_remedy(cluster_folder: ClusterFolder, capsys: p
     assert len(line) < 1100
 
 
+@pytest.mark.parametrize("status", ["view-change", "joining", "recovering", "lost-votes"])
+def test_a_replica_that_does_not_vote_is_named_below_the_table(cluster_folder, capsys, status) -> None:
+    report = found(cluster_folder, {"status": status, "view": 1})
+    _print(cluster_folder.configuration, report, None)
+    assert not report.healthy
+    assert any(line.startswith("replica 0 ") for line in capsys.readouterr().out.splitlines())
+
+
 def test_a_service_of_the_user_may_be_why_states_differ() -> None:
     assert "bank is not deterministic" in describe_cause("bank")
     assert all("`quorate repair DIR`" in describe_cause(name) for name in ("bank", "shop:Shop", "redis"))

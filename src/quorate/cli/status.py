@@ -30,11 +30,11 @@ from quorate.folders.folder import client_folder_of, load_client
 from quorate.host.own_command import own_name
 from quorate.lab.attack.members import is_laboratory
 from quorate.messages.reasons import Code
-from quorate.messages.report import JOINING, LOST_VOTES, NORMAL, RECOVERING, STRANGERS, Progress, Refused
+from quorate.messages.report import JOINING, LOST_VOTES, RECOVERING, STRANGERS, Progress, Refused
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.diagnosis import EXPIRY_DAYS, RENEW
 from quorate.monitor.divergence import Divergence, compare_answers, name_calls
-from quorate.monitor.health import Health, describe_report, may_vote, suggest_disaster_recovery
+from quorate.monitor.health import Health, describe_report, suggest_disaster_recovery, why_not_in_view
 from quorate.monitor.processes import holder_of
 from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
@@ -258,8 +258,8 @@ def _fetching(transfer: Progress) -> str:
 def _remarks(replica: Replica, report: Health) -> list[str]:
     """Return the notes on a replica that are printed below the table."""
     remarks = []
-    if replica.status == NORMAL and replica.id not in report.voting and may_vote(replica):
-        remarks.append(f"is in view {replica.view} without the others: it does not vote with them")
+    if (why := why_not_in_view(replica, report)) is not None:
+        remarks.append(why)
     if not replica.reachable:
         remarks.append(f"is unreachable: {replica.reason}")
     if replica.status == LOST_VOTES:

@@ -13,13 +13,20 @@ from quorate.core.quorum import Quorums, quorums_of
 from quorate.host.manual import MANUAL
 from quorate.messages.access import AccessRow, active_grants
 from quorate.messages.reasons import Code
-from quorate.messages.report import CHANGING_VIEW, JOINING, NORMAL
+from quorate.messages.report import NORMAL
 from quorate.monitor import diagnosis, disks, placement, suspects
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.busiest import describe_busiest
 from quorate.monitor.certificates import bad_certificates, refused_client
 from quorate.monitor.diagnosis import Terms
-from quorate.monitor.health import Health, assess, describe_lag, describe_report, may_vote, suggest_disaster_recovery
+from quorate.monitor.health import (
+    Health,
+    assess,
+    describe_lag,
+    describe_report,
+    suggest_disaster_recovery,
+    why_not_in_view,
+)
 from quorate.monitor.links import describe_links, says_nothing, seen_by_others
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.health.readiness import hangs
@@ -140,16 +147,12 @@ def _why_out(replica: Replica, report: Health) -> str | None:
         return "does not vote because of its disk: see below"
     if replica.service_trouble is not None:
         return f"is stopped by its service: {replica.service_trouble}"
-    if replica.status == CHANGING_VIEW:
-        return f"waits for view {replica.view}: if that lasts, check its links, and whether a quorum runs"
-    if replica.status == JOINING and not replica.votes_lost:
-        return "fetches the state with which its configuration began: if that lasts, check its links"
+    if (why := why_not_in_view(replica, report)) is not None:
+        return why
     if replica.status != NORMAL and report.has_lost_its_votes:
         return f"has lost its votes, like too many others: delete nothing, and see {MANUAL}/operations/trouble.md"
     if replica.status != NORMAL:
         return f"has lost its votes ({replica.votes_lost}): wait until it has recovered, and look at its disk"
-    if may_vote(replica) and replica.id not in report.voting:
-        return f"is in view {replica.view} without the others: if that lasts, check its links"
     return None
 
 

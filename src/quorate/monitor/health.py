@@ -13,6 +13,7 @@ from quorate.host.manual import MANUAL
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import (
     CHANGING_VIEW,
+    JOINING,
     LOST_VOTES,
     NORMAL,
     RECOVERING,
@@ -178,6 +179,17 @@ def voting_replicas(replicas: Sequence[Replica]) -> list[int]:
         if replica.view is not None:
             views.setdefault(replica.view, []).append(replica.id)
     return max(views.items(), key=lambda entry: (len(entry[1]), entry[0]), default=(0, []))[1]
+
+
+def why_not_in_view(replica: Replica, report: Health) -> str | None:
+    """Return what keeps a replica that has its votes out of the cluster's view, with a remedy, or None."""
+    if replica.status == CHANGING_VIEW:
+        return f"waits for view {replica.view}: if that lasts, check its links, and whether a quorum runs"
+    if replica.status == JOINING and not replica.votes_lost:
+        return "fetches the state with which its configuration began: if that lasts, check its links"
+    if may_vote(replica) and replica.id not in report.voting:
+        return f"is in view {replica.view} without the others: if that lasts, check its links"
+    return None
 
 
 def _view_of_cluster(quorums: Quorums, replicas: Sequence[Replica]) -> int | None:
