@@ -44,6 +44,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} cannot be scraped"}
 
+      # A process that comes back quickly is never down for a minute, and a primary then seems to hand over in time.
+      - alert: QuorateRestarts
+        expr: changes(process_start_time_seconds{job=~"quorate.*"}[15m]) > 2
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} restarts again and again"}
+
       - alert: QuorateReplicaNotWorking
         expr: quorate_working == 0
         for: 5m

@@ -221,6 +221,19 @@ tests:
     alert_rule_test:
       - {eval_time: 25m, alertname: QuorateViewsChange}
 
+  - name: two rolling restarts, and a replica that keeps crashing
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="quorate",instance="a:9710"}', values: 1x3 2x3 3x8}
+      - {series: 'process_start_time_seconds{job="quorate",instance="b:9710"}', values: 1x3 2x3 3x3 4x4}
+      - {series: 'process_start_time_seconds{job="other",instance="c:9100"}', values: 1+1x16}
+    alert_rule_test:
+      - eval_time: 14m
+        alertname: QuorateRestarts
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "quorate", instance: "b:9710"}
+            exp_annotations: {summary: "b:9710 restarts again and again"}
+
   - name: states differ, and a certificate ends
     interval: 1m
     input_series:
