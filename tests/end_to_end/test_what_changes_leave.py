@@ -70,6 +70,8 @@ def test_memory_and_open_files_do_not_grow_with_changes(start_cluster, service, 
     options = "--service", service, "--durability", durability
     cluster = start_cluster(*options, with_redis=service == "redis").wait_until_up()
     read, pid = FILLERS[service](cluster), cluster.pids()[1]
+    # The writes were acknowledged by a quorum, which this replica may not be in.
+    eventually(lambda: len({one["last_executed"] for one in cluster.status()["replicas"]}) == 1, "the data everywhere")
     memory, files = memory_of(pid), open_files(pid)
     for number in range(3):
         done("settings", cluster.directory, f"clock_skew_ms={6000 + number}")  # the service is handed on
