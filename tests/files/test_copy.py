@@ -238,6 +238,14 @@ def test_a_journal_stays_away_if_its_database_changes_after_the_survey(source, t
     assert target.described().keys() == {b"i.db", b"other"}
 
 
+@pytest.mark.parametrize("path", ["/", "/j/i.db"])
+def test_a_database_is_not_copied_without_its_journal(source, target, words, path):
+    """The journal may have its latest commits."""
+    source.make(b"j/i.db", b"j/i.db-wal")
+    assert "/j/i.db-wal" in run(*words, path, "--exclude", "*-wal", code=2).stderr
+    assert not target.described()
+
+
 def test_a_file_that_is_only_named_like_a_journal_is_not_excluded(source, target, words):
     source.make(b"travel/map", b"travel-journal", b"ann/travel-journal")
     run(*words, "/", "--exclude", "travel")

@@ -23,7 +23,7 @@ from quorate.files.journals import SUFFIXES, database_of
 from quorate.files.paths import streams
 from quorate.files.paths.connection import about
 from quorate.files.paths.copying import SMALL_BYTES, Copy, Leaf, Task
-from quorate.files.paths.exclusions import Exclusions
+from quorate.files.paths.exclusions import Exclusions, database_beside
 from quorate.files.paths.packing import bytes_written, packed
 from quorate.files.paths.places import Visit
 from quorate.files.paths.remote import Remote, Volume
@@ -143,7 +143,7 @@ class ExactCopy(Copy[Remote]):
     def _is_excluded(self, source: Remote) -> bool:
         if self._exclusions.covers(source.path, is_directory=source.is_directory):
             return True
-        database = _database_beside(source)
+        database = database_beside(source)
         return database is not None and self._exclusions.covers(database.path)
 
     def _children_of(self, source: Remote) -> Iterator[Remote]:
@@ -179,7 +179,7 @@ class ExactCopy(Copy[Remote]):
     def _add_leaf(self, leaf: Leaf[Remote]) -> None:
         """Copy a file at once if it has several names on either side. The next name needs its inode, or its ctime."""
         source = leaf.source
-        if (database := _database_beside(source)) is not None:
+        if (database := database_beside(source)) is not None:
             self._await_database(database, leaf.find_target())
         if source.existing.links == 1 and source.path not in self._shared:
             super()._add_leaf(leaf)
@@ -322,18 +322,10 @@ def _with_journals(directory: Remote, name: bytes) -> list[Remote]:
     place = directory.child(name)
     if S_ISDIR(place.existing.mode):
         return [place]
-    if _database_beside(place) is not None:
+    if database_beside(place) is not None:
         raise refusal(errno.EINVAL, place.path, "A journal is copied only with its database, so name that")
     journals = (place.sibling(name + suffix) for suffix in SUFFIXES)
     return [place, *(one for one in journals if one.file and not one.is_directory)]
-
-
-def _database_beside(place: Remote) -> Remote | None:
-    """Return the file whose journal *place* is, if any."""
-    if place.is_directory or (name := database_of(place.name)) is None:
-        return None
-    database = place.sibling(name)
-    return None if database.file is None or database.is_directory else database
 
 
 def _hard_links(top: Remote) -> tuple[dict[int, list[bytes]], bool]:

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from quorate.errors import ConfigurationError
+from quorate.files.journals import database_of
 from quorate.files.paths.remote import Remote
 
 _WILDCARDS: Final = {"/**/": "/(?:.*/)?", "**": ".*", "*": "[^/]*", "?": "[^/]"}
@@ -20,14 +21,18 @@ _TOKEN: Final = re.compile(rf"\[[!^]?\]?[^]]*\]|\\.|{_PLAIN_TOKEN.pattern}", re.
 class Exclusions:
     """What *patterns* leave out of the trees *tops*, the first of which is PATH.
 
-    Raises ConfigurationError for a pattern that matches nothing, since it would not protect what it was meant to."""
+    Raises ConfigurationError for a pattern that matches nothing, since it would not protect what it was meant to.
+    Likewise for one that separates a database from its journal, which may have the latest commits."""
 
     def __init__(self, patterns: Sequence[bytes], tops: Sequence[Remote]) -> None:
         top = tops[0]
         self._above = posixpath.dirname(top.path)
         readings = {pattern: list(_readings(pattern, top.path)) for pattern in map(os.fsdecode, patterns)}
         unmatched = {reading for some in readings.values() for reading in some}
+        databases: dict[bytes, bytes] = {}
         for place in _walk(tops) if patterns else ():
+            if (database := database_beside(place)) is not None:
+                databases[place.path] = database.path
             subject = _subject(place.path, is_directory=place.is_directory)
             unmatched -= {reading for reading in unmatched if reading.fullmatch(subject)}
         self._chosen: list[re.Pattern[str]] = []
@@ -37,6 +42,10 @@ class Exclusions:
             self._chosen.append(reading)
             if self.covers(top.path, is_directory=top.is_directory):
                 raise ConfigurationError(f"--exclude {pattern!r} matches PATH itself, which leaves nothing to copy")
+        for journal, its_database in databases.items():
+            if self.covers(journal) and not self.covers(its_database):
+                why = f"--exclude matches the journal {os.fsdecode(journal)!r}, which its database needs"
+                raise ConfigurationError(f"{why}; exclude both or neither")
 
     def covers(self, path: bytes, *, is_directory: bool = False) -> bool:
         """Whether a pattern matches *path* or a directory above it. Those above PATH do not count."""
@@ -46,6 +55,14 @@ class Exclusions:
                 return True
             path, is_directory = posixpath.dirname(path), True
         return False
+
+
+def database_beside(place: Remote) -> Remote | None:
+    """Return the file whose journal *place* is, if any."""
+    if place.is_directory or (name := database_of(place.name)) is None:
+        return None
+    database = place.sibling(name)
+    return None if database.file is None or database.is_directory else database
 
 
 def _readings(pattern: str, top: bytes) -> Iterator[re.Pattern[str]]:
