@@ -9,6 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from quorate.admin.connecting import connect
+from quorate.admin.versions import refuse_unless_staged
+from quorate.monitor.survey import ask_all
+from quorate.objects.code.versions import stage
 from support.clusters import create_for_up, run_quorate
 
 pytestmark = pytest.mark.processes
@@ -44,6 +48,22 @@ def declined(*words):
     finally:
         os.close(keyboard)
         os.close(terminal)
+
+
+def test_a_version_counts_as_soon_as_it_is_staged(start_cluster, tmp_path, monkeypatch, run):
+    """Replicas cache their reports, and one from before the staging lacks it."""
+    monkeypatch.chdir(tmp_path)
+    (module := tmp_path / "registry.py").write_text(SOURCE)
+    cluster = start_cluster("--service", "registry", "--replicas", "1", with_redis=False).wait_until_up()
+
+    async def scenario():
+        async with connect(cluster.directory, 60) as client:
+            for number in range(10):
+                await ask_all(client, 60)
+                version = stage(module, f"{SOURCE}# {number}".encode())
+                assert await refuse_unless_staged(client, version, 60) == []
+
+    run(scenario())
 
 
 def test_the_plan_comes_before_each_approval(start_cluster, tmp_path, monkeypatch):

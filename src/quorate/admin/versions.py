@@ -16,7 +16,7 @@ from quorate.client.aio import AsyncClient
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.monitor.answers import NoAnswer
-from quorate.monitor.survey import ask_all
+from quorate.monitor.survey import ask_all_uncached
 from quorate.objects.calls import Returned, decode_answer, encode_plain
 from quorate.objects.checks.determinism import Finding, needs_agreed_values
 from quorate.objects.classes import SWITCH, VERSION, Kind
@@ -191,7 +191,7 @@ async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float
 
     Newcomers cannot be asked, and check only the versions that their checkpoint names.
     """
-    module, answers = client.configuration.service, await ask_all(client, timeout)
+    module, answers = client.configuration.service, await ask_all_uncached(client, timeout)
     change = ClusterStatus(client.configuration, answers).change
     if change is not None and not client.configuration.member_keys().issuperset(change.membership.public_keys()):
         raise RequestFailed(

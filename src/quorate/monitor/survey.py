@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from typing import Final
 
 from msgspec.structs import asdict, replace
@@ -20,12 +20,18 @@ from quorate.runtime.health.readiness import LAG_MAX, why_not_voting
 
 CATCH_UP_SECONDS: Final = 0.5
 _AGAIN_SECONDS: Final = 0.05
+_Ask = Callable[[AsyncClient, int, float], Awaitable[Answer | NoAnswer]]
 
 
 async def ask_all(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
     """Send INSPECT to every replica, and return each one's report or failure. It starts over after a reconfiguration,
     so the result matches `client.configuration`."""
-    return await _in_one_configuration(client, lambda: _ask_each(client, timeout))
+    return await _in_one_configuration(client, lambda: _ask_each(client, timeout, _ask_one))
+
+
+async def ask_all_uncached(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
+    """Like `ask_all`, but wait for reports that were built after this call began. Replicas cache theirs briefly."""
+    return await _in_one_configuration(client, lambda: _ask_each(client, timeout, _ask_uncached))
 
 
 async def class_versions_of(client: AsyncClient, timeout: float) -> tuple[str | None, list[str]]:
@@ -36,9 +42,9 @@ async def class_versions_of(client: AsyncClient, timeout: float) -> tuple[str | 
     return min(in_force, default=None), confirmed([one.class_versions for one in answers], quorums)
 
 
-async def _ask_each(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
+async def _ask_each(client: AsyncClient, timeout: float, ask: _Ask) -> list[Answer | NoAnswer]:
     replicas = range(client.configuration.replica_count)
-    return await asyncio.gather(*(_ask_one(client, replica_id, timeout) for replica_id in replicas))
+    return await asyncio.gather(*(ask(client, replica_id, timeout) for replica_id in replicas))
 
 
 async def _in_one_configuration(
@@ -67,7 +73,7 @@ async def survey(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]
 
 async def _survey(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
     count = client.configuration.replica_count
-    answers = await _ask_each(client, timeout)
+    answers = await _ask_each(client, timeout, _ask_one)
     reached = sorted(map(_executed, answers), reverse=True)[quorums_of(count).weak - 1]
     asking = (_with_lag(client, replica_id, answer, reached, timeout) for replica_id, answer in enumerate(answers))
     return await asyncio.gather(*asking)
@@ -90,6 +96,18 @@ async def _with_lag(
 
 def _executed(answer: Answer | NoAnswer) -> int:
     return 0 if isinstance(answer, NoAnswer) else answer.last_executed
+
+
+async def _ask_uncached(client: AsyncClient, replica_id: int, timeout: float) -> Answer | NoAnswer:
+    """Ask until the uptime has changed, which shows a new report."""
+    end = time.monotonic() + timeout
+    first = answer = await _ask_one(client, replica_id, timeout)
+    while isinstance(first, Answer) and isinstance(answer, Answer) and answer.uptime_seconds == first.uptime_seconds:
+        await asyncio.sleep(_AGAIN_SECONDS)
+        if (left := end - time.monotonic()) <= 0:
+            break
+        answer = await _ask_one(client, replica_id, left)
+    return answer
 
 
 async def _ask_one(client: AsyncClient, replica_id: int, timeout: float) -> Answer | NoAnswer:
