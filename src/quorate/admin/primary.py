@@ -65,7 +65,7 @@ async def move_primary(client: AsyncClient, wanted: int, timeout: float, tell: C
         raise RequestRefused(f"the primary stays: {why}. `quorate doctor` says more")
     assert report.view is not None
     goal = report.view + (wanted - report.view) % report.n
-    for view in range(min(report.view + 1, goal), goal + 1):
+    for view in range(report.view + 1, goal + 1) or [goal]:  # even the present view may not have begun
         report = await _reach_view(client, view, goal, wanted, timeout)
         tell(f"replica {report.primary} leads view {report.view}")
     if report.primary != wanted or client.configuration.number != configuration.number:
@@ -92,7 +92,7 @@ async def _ask_to_step_down(client: AsyncClient, primary: int, goal: int, timeou
 
 
 async def _reach_view(client: AsyncClient, view: int, goal: int, wanted: int, timeout: float) -> Health:
-    """Wait until *view* or a later one has begun. The primary of an earlier one is asked to step down until it has."""
+    """Wait until *view* or a later one has begun. Meanwhile keep asking an earlier view's primary to step down."""
     seconds = _SETTLE_TIMEOUTS * client.configuration.settings.view_change_timeout_ms / 1000
     end = time.monotonic() + seconds
     while True:
