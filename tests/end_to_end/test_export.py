@@ -32,3 +32,16 @@ def test_an_export_is_of_one_moment_unless_something_is_written(start_cluster, t
     done("client", "add", directory, "app", "--out", tmp_path / "app")
     assert "only an administrator" in done("objects", "export", tmp_path / "app", tmp_path / "other", code=1)
     assert not (tmp_path / "other").exists()
+
+
+def test_a_write_at_the_end_of_an_export_is_noticed(start_cluster, run):
+    """A replica's cached report may be older than that write."""
+    cluster = start_cluster("--service", "objects", "--durability", "memory", with_redis=False).wait_until_up()
+
+    async def scenario():
+        async with quorate.connect(cluster.directory / "client") as client:
+            add = quorate.aio(client.open(quorate.Counter, "n").add)
+            for _ in range(5):
+                assert not await is_unchanged_during(client, 30, add)
+
+    run(scenario())

@@ -15,7 +15,7 @@ from quorate.client.aio import AsyncClient
 from quorate.core.quorum import quorums_of
 from quorate.errors import OperationFailed, RequestFailed
 from quorate.monitor.answers import Answer
-from quorate.monitor.survey import ask_all
+from quorate.monitor.survey import ask_all_uncached
 from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, Returned, decode_answer, encode_plain
 from quorate.objects.classes import NAMES
 from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
@@ -163,7 +163,7 @@ async def is_unchanged_during(client: AsyncClient, timeout: float, work: Callabl
 
 
 async def _reports(client: AsyncClient, timeout: float) -> dict[tuple[int, str], Answer]:
-    answers = enumerate(await ask_all(client, timeout))
+    answers = enumerate(await ask_all_uncached(client, timeout))
     return {(at, one.last_write): one for at, one in answers if isinstance(one, Answer) and one.last_write}
 
 

@@ -105,7 +105,7 @@ async def _ask_uncached(client: AsyncClient, replica_id: int, timeout: float) ->
     while isinstance(first, Answer) and isinstance(answer, Answer) and answer.uptime_seconds == first.uptime_seconds:
         await asyncio.sleep(_AGAIN_SECONDS)
         if (left := end - time.monotonic()) <= 0:
-            break
+            return NoAnswer(f"replica {replica_id} sent no new report within {timeout:g} seconds")
         answer = await _ask_one(client, replica_id, left)
     return answer
 
