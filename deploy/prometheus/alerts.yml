@@ -44,7 +44,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} cannot be scraped"}
 
-      # A process that comes back quickly is never down for a minute, and a primary then seems to hand over in time.
+      # QuorateDown and QuorateViewsChange both miss a process that crashes and comes back quickly.
       - alert: QuorateRestarts
         expr: changes(process_start_time_seconds{job=~"quorate.*"}[15m]) > 2
         labels: {severity: warning}

@@ -59,7 +59,7 @@ def test_up_completes_the_change(start_cluster, helpers, case):
     directory, leaver = cluster.directory, cluster.directory / "replica-1"
     if count == 2:  # the other cases have the first change of their cluster
         done("settings", directory, "clock_skew_ms=6000")
-        cluster.line("^configuration 1:")  # or `up` would wait for the locks below, to write that one down
+        cluster.line("^configuration 1:")  # `up` must save it before the folders are locked
     number = load_configuration(directory / "client").number + 1
     cluster.redis().set("key", "kept")
     writers = {"nobody": [], "the leaver": [leaver.name], "the others": expected}[written]

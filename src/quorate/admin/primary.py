@@ -65,7 +65,8 @@ async def move_primary(client: AsyncClient, wanted: int, timeout: float, tell: C
         raise RequestRefused(f"the primary stays: {why}. `quorate doctor` says more")
     assert report.view is not None
     goal = report.view + (wanted - report.view) % report.n
-    for view in range(report.view + 1, goal + 1) or [goal]:  # even the present view may not have begun
+    # If *wanted* is the primary already, this still checks that its view has begun.
+    for view in range(report.view + 1, goal + 1) or [goal]:
         report = await _reach_view(client, view, goal, wanted, timeout)
         tell(f"replica {report.primary} leads view {report.view}")
     if report.primary != wanted or client.configuration.number != configuration.number:

@@ -107,7 +107,8 @@ def short_path(folder: Path) -> Iterator[str]:
 
 @contextmanager
 def borrowed_socket(descriptor: int) -> Iterator[socket.socket]:
-    """Yield a socket object for *descriptor*, which stays open. Unlike uvloop's, it is never one of gevent's."""
+    """Yield a standard socket for *descriptor*, without closing it afterwards. Under gevent, `socket.fromfd` and
+    uvloop's sockets would create a gevent socket instead."""
     if descriptor < 0:
         raise OSError(errno.EBADF, "the socket is closed")
     borrowed = unpatched(socket, "socket")(fileno=descriptor)

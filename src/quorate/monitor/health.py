@@ -182,7 +182,7 @@ def voting_replicas(replicas: Sequence[Replica]) -> list[int]:
 
 
 def why_not_in_view(replica: Replica, report: Health) -> str | None:
-    """Return what keeps a replica that has its votes out of the cluster's view, with a remedy, or None."""
+    """Return why a replica is not in the cluster's view, with a remedy, or None. Lost votes are not covered."""
     if replica.status == CHANGING_VIEW:
         return f"waits for view {replica.view}: if that lasts, check its links, and whether a quorum runs"
     if replica.status == JOINING and not replica.votes_lost:

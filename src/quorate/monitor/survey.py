@@ -99,7 +99,7 @@ def _executed(answer: Answer | NoAnswer) -> int:
 
 
 async def _ask_uncached(client: AsyncClient, replica_id: int, timeout: float) -> Answer | NoAnswer:
-    """Ask until the uptime has changed, which shows a new report."""
+    """Return a report that is newer than the replica's first answer. Each new report has a later uptime."""
     end = time.monotonic() + timeout
     first = answer = await _ask_one(client, replica_id, timeout)
     while isinstance(first, Answer) and isinstance(answer, Answer) and answer.uptime_seconds == first.uptime_seconds:

@@ -22,7 +22,7 @@ class Exclusions:
     """What *patterns* leave out of the trees *tops*, the first of which is PATH.
 
     Raises ConfigurationError for a pattern that matches nothing, since it would not protect what it was meant to.
-    Likewise for one that separates a database from its journal, which may have the latest commits."""
+    It also refuses to leave out a journal but copy its database: the journal may have the latest commits."""
 
     def __init__(self, patterns: Sequence[bytes], tops: Sequence[Remote]) -> None:
         top = tops[0]
@@ -58,7 +58,7 @@ class Exclusions:
 
 
 def database_beside(place: Remote) -> Remote | None:
-    """Return the file whose journal *place* is, if any."""
+    """Return the database file that *place* is a journal of, or None."""
     if place.is_directory or (name := database_of(place.name)) is None:
         return None
     database = place.sibling(name)
