@@ -39,7 +39,7 @@ from quorate.local.addresses import LOOPBACK, free_ports
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 BUILD: Final = ROOT / "build" / "rolling-upgrade"
-EARLIER: Final = "9c50706"
+EARLIER: Final = "6f7d1de"
 REPLICAS: Final = 4
 WRITES_A_STEP: Final = 200
 """Each client writes so many times between two steps, which is more than a checkpoint interval."""

@@ -148,7 +148,7 @@ __all__ = [
     "verify_receipt",
 ]
 
-__version__ = "0.6.0.dev0"
+__version__ = "0.7.0.dev0"
 
 forward()
 
