@@ -53,7 +53,7 @@ def test_a_cluster_of_format_1_is_upgraded_while_it_runs(start_cluster: Any, hel
     move_to_free_ports(folder)
 
     first = start_cluster(directory=folder).wait_until_up()
-    assert "the state has format 6 since sequence number" in quorate(helpers, "upgrade", folder)
+    assert "the state has format 7 since sequence number" in quorate(helpers, "upgrade", folder)
     assert "there is nothing to do" in quorate(helpers, "upgrade", folder)
     with first.redis() as client:
         assert format_1.contents(client) == format_1.IN_THE_CLUSTER
@@ -66,7 +66,7 @@ def test_a_cluster_of_format_1_is_upgraded_while_it_runs(start_cluster: Any, hel
         for number in range(40):  # two more checkpoints
             client.incr("counter", number)
     status = second.status()
-    assert (status["state_format"], status["problems"], status["notes"]) == (6, [], [])
+    assert (status["state_format"], status["problems"], status["notes"]) == (7, [], [])
 
 
 def test_a_backup_of_format_1_is_restored_into_a_new_cluster(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:

@@ -266,7 +266,7 @@ def test_a_folder_of_quorates_first_clusters_opens(cluster_folder: ClusterFolder
     """Configuration format 1 says nothing of the state's format: such a cluster goes on with state format 1."""
     path = cluster_folder.client() / "cluster.toml"
     edit(path, "\nformat = 2", "\nformat = 1")
-    edit(path, "\nstate_format = 6", "")
+    edit(path, "\nstate_format = 7", "")
 
     configuration = load_client(cluster_folder.client())[1]
 

@@ -27,7 +27,7 @@ ACCESS_BYTES_MAX: Final = 512 << 10
 PREFIXES_MAX: Final = 16
 LISTED_MAX: Final = 64
 """Maximum number of rows per response to `ListClients`."""
-STATE_FORMAT: Final = 6
+STATE_FORMAT: Final = 7
 """The newest format of the replicated state that this version of Quorate reads and writes.
 
 The format says how replicas execute operations and what a checkpoint holds. All correct replicas have to agree on it,
