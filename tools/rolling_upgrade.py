@@ -2,8 +2,8 @@
 
 The earlier version comes from git, and is installed with its native extension in build/rolling-upgrade. Clients of both
 versions write all the time. Each checks every answer, and at the end, after all replicas were killed and started again,
-everything that it was told. They go on while a replica is replaced and a setting changes, unless they are older than
-0.3. The exit code is 1 if anything is lost, doubled or refused.
+everything that it was told. They go on while a replica is replaced and a setting changes. The exit code is 1 if
+anything is lost, doubled or refused. The earlier version, 0.6 or later, runs this file too, for its clients.
 
 With --short nothing is installed: the earlier version runs in Python, with the packages of this environment. Clients
 write less, and members and settings stay as they are. With --links a relay makes the links long, and there are four
@@ -31,11 +31,12 @@ from pathlib import Path
 from random import Random
 from typing import Any, Final
 
-from quorate.cli.operations import redis_operation  # its former place: the earlier version runs this file too
-
 import quorate
+from quorate.files.client import Files
+from quorate.files.protocol import operations
 from quorate.local import addresses
 from quorate.local.addresses import LOOPBACK, free_ports
+from quorate.redis.tools import redis_operation
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 BUILD: Final = ROOT / "build" / "rolling-upgrade"
@@ -110,19 +111,16 @@ def _journal(cluster: quorate.Client, name: str) -> Ways:
 
 
 def _files(cluster: quorate.Client, name: str) -> Ways:
-    from quorate.files.client import Files  # versions before 0.3 lack it
-    from quorate.files.protocol.operations import ROOT, Create, Read, Write
-
     files = Files(cluster, timeout=PATIENCE)
-    inode, line_starts = files.run(Create(ROOT, name.encode())).file.inode, [0]
+    inode, line_starts = files.run(operations.Create(operations.ROOT, name.encode())).file.inode, [0]
 
     def append(text: str) -> int:
         line_starts.append(line_starts[-1] + len(text) + 1)
-        return bisect_right(line_starts, files.run(Write(inode, None, f"{text}\n".encode())).offset)
+        return bisect_right(line_starts, files.run(operations.Write(inode, None, f"{text}\n".encode())).offset)
 
     def holds(entries: list[str]) -> bool:
         content = b""
-        while data := files.run(Read(inode, len(content))).data:
+        while data := files.run(operations.Read(inode, len(content))).data:
             content += data
         return content.decode().splitlines() == entries
 
@@ -130,11 +128,6 @@ def _files(cluster: quorate.Client, name: str) -> Ways:
 
 
 SERVICES: Final = {"redis": _redis, "journal": _journal, "files": _files}
-
-
-def is_before_0_3(python: str) -> bool:
-    """Such a version has no file service, and its clients cannot follow a reconfiguration."""
-    return subprocess.run([python, "-c", "import quorate.files"], capture_output=True, check=False).returncode != 0
 
 
 class Upgrade:
@@ -188,9 +181,6 @@ class Upgrade:
         self._stack.callback(lambda: asyncio.run_coroutine_threadsafe(relay.close(), loop).result())
 
     def _reconfigure(self) -> None:
-        if is_before_0_3(self._old):
-            self._command(sys.executable, "settings", "shop", "checkpoint_interval=64", codes=(1,))
-            self._finish("old-client")  # it cannot follow a change, which is why that one was refused
         self._replace_replica(0)
         self._go_on(self._command(sys.executable, "settings", "shop", "checkpoint_interval=64").splitlines()[0])
         self._kill_and_restart()
@@ -349,9 +339,6 @@ def main() -> int:
     else:
         old = install(options.commit)
     for service in SERVICES:
-        if service == "files" and is_before_0_3(old):
-            print("service files is skipped: the earlier version lacks it")
-            continue
         print(f"service {service}", flush=True)
         try:
             with ExitStack() as stack:

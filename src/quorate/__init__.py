@@ -19,8 +19,6 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from quorate.former_places import forward
-
 if TYPE_CHECKING:
     from quorate.batteries import Counter, Dict, Election, Lock, Queue, Semaphore, Set
     from quorate.client.aio import AsyncClient, connect
@@ -149,8 +147,6 @@ __all__ = [
 ]
 
 __version__ = "0.7.0.dev0"
-
-forward()
 
 _MODULES = {
     "Counter": "quorate.batteries",

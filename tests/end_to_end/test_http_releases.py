@@ -14,7 +14,7 @@ from support.clusters import create_for_up
 pytestmark = pytest.mark.processes
 
 
-@pytest.mark.parametrize("state_format", [5, STATE_FORMAT])
+@pytest.mark.parametrize("state_format", [6, STATE_FORMAT])
 def test_the_answers_of_each_release(state_format, start_cluster, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("routed.py").write_text(SOURCE)

@@ -2,6 +2,8 @@
 
 The expected paths are those that commit 49bf786 gives. Besides, `Replica.ask` checks the replies of all other tests."""
 
+import subprocess
+import sys
 from dataclasses import dataclass
 from enum import Enum, IntEnum
 from importlib import import_module
@@ -81,3 +83,12 @@ def test_every_exception_of_the_package_has_a_pinned_path():
 def test_a_path_that_is_not_pinned_is_found():
     text = b"\xbcquorate.objects.values.codec\xa3 quorate.now() quorate.objects.hints.Misfit quorate.core.ports"
     assert unpinned_paths(text) == {"quorate.objects.values.codec", "quorate.core.ports"}
+
+
+@pytest.mark.parametrize(
+    "path", ["quorate.objects.hints:Misfit", "quorate.objects.upgrade:_Old", "quorate.batteries:Grant"]
+)
+def test_a_new_client_finds_the_class_of_a_pinned_path(path):
+    module, name = path.split(":")
+    find = f"from quorate.objects.values.scopes import OpenScope; assert OpenScope().find({name!r}, {module!r})"
+    subprocess.run([sys.executable, "-c", find], check=True)

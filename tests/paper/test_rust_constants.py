@@ -44,7 +44,7 @@ SAME_NAME = {
     "operations": {"net.alarm": "MICROSECONDS", "client.waiting": "_TIMEOUT_SECONDS_MAX"},
     "redis/commands": {"redis.engine.reply": "OK"},
     "replica/attempts": {"runtime.disk.attempts": "_PRESENT_AT _DONE_AT _OPERATION_AT _LAST_WORDS_AT"},
-    "state/tracker": {"tracking": "EVERYTHING KEY_SET UNTRACKED"},
+    "state/tracker": {"contract.tracking": "EVERYTHING KEY_SET UNTRACKED"},
     "replica/awaits": {"core.awaits": "COMPARED_MAX PAUSE SAVED_MAX"},
     "replica/execution": {"core.agreed_time": "AHEAD_MAX STEP_MAX STEP_BACK_MAX"},
     "replica/missing_proposals": {"core.missing_proposals": "AHEAD_MAX EAGER_TIMEOUTS"},
@@ -128,10 +128,10 @@ EXPECTED = {
     "redis/service:TIME": Context._fields.index("time"),
     "redis/service:TRACKED_UNTIL": value_of("redis.engine.changes._UNTIL"),
     **{
-        f"call_log:{name}": value_of(f"call_log.{name}")
+        f"call_log:{name}": value_of(f"contract.call_log.{name}")
         for name in ("OPERATION", "WRITE", "RESULT", "VALUE_BYTES_MAX", "PREFIX_BYTES")
     },
-    "call_log:HEADER_BYTES": value_of("call_log._HEADER").size,
+    "call_log:HEADER_BYTES": value_of("contract.call_log._HEADER").size,
     "replica/attempts:BATCH_BYTES": attempts._BATCH.size,
     "replica/execution:EXECUTED": protocol.Outcome.EXECUTED,
     "replica/replay:NOTHING_STORED": value_of("core.replay.NOTHING_STORED"),

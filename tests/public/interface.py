@@ -1,6 +1,7 @@
 """What a release offers, as lines of text (docs/reference/public.md).
 
-`python tests/public/interface.py > tests/public/COMMIT.txt` records the Quorate that this Python imports.
+`python tests/public/interface.py > tests/public/COMMIT.txt` records the Quorate that this Python imports. Set
+`QUORATE_NATIVE=0`, as the parameters of the extension's classes would not be recorded.
 """
 
 from __future__ import annotations
@@ -11,12 +12,31 @@ from importlib import import_module
 
 import click
 
-import quorate
 from quorate.cli.main import cli
 from quorate.config import Settings
 
-IN_THE_MANUAL = {"quorate.services.redis.operation": ["Pipeline", "encode_operation"]}
-"""The names that a manual showed, and that are in no `__all__`."""
+WITH_ALL = """
+    quorate quorate.generals quorate.http quorate.net.links quorate.redis.engine quorate.redis.gateway quorate.redis.rdb
+    quorate.services quorate.services.conformance quorate.state quorate.store quorate.testing
+"""
+"""The modules whose `__all__` is public."""
+IN_THE_MANUAL = {
+    "quorate.admin.members": "change_members change_settings move_member",
+    "quorate.admin.watching": "Options",
+    "quorate.batteries": "Grant Leader Taken",
+    "quorate.blocking": "Held.check Leased.hold",
+    "quorate.files.client": "AsyncFiles AsyncFiles.bulk AsyncFiles.next_result AsyncFiles.run Files Files.run",
+    "quorate.files.protocol.calls": "Call decode_answer encode_call",
+    "quorate.files.protocol.operations": """
+        FOUND ROOT Access Allocate BeginLease CheckDelegation CheckSize Create Delegate DelegateLocks EndLease
+        GetAttributes GetDelegations GetDigests GetLock GetRoot GetSpace GetXattr Hold Link ListClaims ListLeases
+        ListVolumes ListXattrs Lookup MakeDirectory MakeSpecial MakeSymlink PunchHole Read ReadBlocks ReadDirectory
+        ReadLink Release RemoveDirectory RemoveVolume RemoveXattr Rename RenewLease ReturnDelegation ReturnLocks
+        SetAttributes SetDelegations SetLock SetQuota SetQuotaLimit SetVolume SetXattr Unlink Write
+    """,
+    "quorate.redis.tools": "redis_operation",
+}
+"""The names that the manual shows, and that are in no `__all__`."""
 
 
 def parameters(function):
@@ -34,14 +54,19 @@ def parameters(function):
     return words
 
 
-def names_of(module):
-    for name in [*getattr(module, "__all__", ()), *IN_THE_MANUAL.get(module.__name__, ())]:
-        value = getattr(module, name)
-        yield f"{module.__name__}:{name}", value
-        if inspect.isclass(value):
-            own = [base for base in value.__mro__ if base.__module__.startswith("quorate")]
-            for member in sorted({member for base in own for member in vars(base) if not member.startswith("_")}):
-                yield f"{module.__name__}:{name}.{member}", getattr(value, member)
+def public_names():
+    """Each public name as `module:name`. A name in an `__all__` brings its members with it."""
+    for module in map(import_module, WITH_ALL.split()):
+        for name in module.__all__:
+            yield f"{module.__name__}:{name}"
+            yield from (f"{module.__name__}:{name}.{member}" for member in members_of(getattr(module, name)))
+    for module, names in IN_THE_MANUAL.items():
+        yield from (f"{module}:{name}" for name in names.split())
+
+
+def members_of(value):
+    bases = [base for base in value.__mro__ if base.__module__.startswith("quorate")] if inspect.isclass(value) else []
+    return sorted({member for base in bases for member in vars(base) if not member.startswith("_")})
 
 
 def is_ours(value):
@@ -61,11 +86,9 @@ def commands(command=cli, path="quorate"):
 
 
 def lines():
-    found = [each.name for each in pkgutil.walk_packages(quorate.__path__, "quorate.")]
-    for module in ["quorate", *sorted(name for name in found if not name.endswith("__main__"))]:
-        yield ["module", module]
-        for name, value in names_of(import_module(module)):
-            yield ["call", name, *parameters(value)] if is_ours(value) else ["name", name]
+    for name in public_names():
+        value = pkgutil.resolve_name(name)
+        yield ["call", name, *parameters(value)] if is_ours(value) else ["name", name]
     for path, flags in commands():
         yield ["command", path, *flags]
     for setting in Settings.__struct_fields__:

@@ -105,6 +105,8 @@ def answer(client, line, body, headers=()):
         found = json.loads(next(got.iter_lines()).removeprefix("data:"))
     if "paths" in found:
         found = {path: [one["operationId"] for one in verbs.values()] for path, verbs in found["paths"].items()}
+    if "errors" in found:
+        found["errors"] = [error["place"] for error in found["errors"]]
     found = {name: bool(value) if name in ("title", "detail", "receipt") else value for name, value in found.items()}
     return {"request": line, "code": got.status_code, "media": got.headers["content-type"], **found}
 

@@ -15,25 +15,17 @@ from quorate.config import Settings
 RELEASES = sorted(Path(__file__).parent.glob("*.txt"))
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.stem)
 
-CHANGED_BY_AF37676 = {
-    *(f"quorate.core.waiting:WaitingRequests.{name}" for name in ("has_kept_back", "keep_back", "take_all_kept_back")),
-    "quorate.core.waiting:WaitingRequests.oldest",
-    *(f"quorate.net.links:Link{member}" for member in ("", ".pause_writing", ".resume_writing")),
-    *(f"quorate.gateways.resp:RespServer.{name}" for name in ("admit", "dismiss")),
-}
-"""Only Quorate itself called these. The two releases differ in them, and the later one counts."""
-
 
 def recorded(release, *kinds):
     lines = [line.split() for line in release.read_text().splitlines()]
     found = [(name, words) for kind, name, *words in lines if kind in kinds]
     assert found
-    return [(name, words) for name, words in found if release.stem != "517f5e8" or name not in CHANGED_BY_AF37676]
+    return found
 
 
 def exists(name):
     try:
-        pkgutil.resolve_name(name if ":" in name else name + ":")
+        pkgutil.resolve_name(name)
     except (ImportError, AttributeError):
         return False
     return True
@@ -54,13 +46,9 @@ def takes(function, words):
     return list(signature.parameters)[: len(positional)] == positional
 
 
-def test_all_releases_are_recorded():
-    assert {"517f5e8", "af37676", "49bf786", "5455620", "9c50706"} <= {release.stem for release in RELEASES}
-
-
 @each_release
-def test_its_modules_and_names_are_there(release):
-    assert [name for name, _ in recorded(release, "module", "name", "call") if not exists(name)] == []
+def test_its_names_are_there(release):
+    assert [name for name, _ in recorded(release, "name", "call") if not exists(name)] == []
 
 
 @each_release

@@ -8,14 +8,7 @@ import quorate
 HERE = Path(__file__).parent
 NATIVE = HERE.parents[1] / "native"
 RELEASE = quorate.__version__.removesuffix(".dev0")
-RELEASES = {
-    "517f5e8": "0.1.0",
-    "af37676": "0.2.0",
-    "49bf786": "0.3.0",
-    "5455620": "0.4.0",
-    "9c50706": "0.5.0",
-    "6f7d1de": "0.6.0",
-}
+RELEASES = {"6f7d1de": "0.6.0"}
 """What each recorded release calls itself."""
 
 

@@ -196,9 +196,8 @@ MAY_IMPORT: dict[str, set[str]] = {
     "batteries": {"blocking", "client", "objects"},
     "testing": {"auth", "batteries", "client", "config", "core", "errors", "messages", "objects", "proofs", "services"},
     "pytest_plugin": {"testing"},
-    "former_places": set(),
     "__init__": {
-        *("batteries", "client", "config", "core", "errors", "former_places", "objects", "services", "state"),
+        *("batteries", "client", "config", "core", "errors", "objects", "services", "state"),
         *("proofs", "store"),
     },
 }

@@ -9,8 +9,8 @@ import tomllib
 from pathlib import Path
 
 import pytest
-from quorate.cli.native_notice import TOLD
 
+from quorate.cli.common.native_notice import TOLD
 from support.needs import need_program
 from support.tiers import TIERS
 

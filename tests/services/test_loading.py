@@ -7,12 +7,17 @@ from pathlib import Path
 import pytest
 
 from quorate.errors import ConfigurationError
+from quorate.redis.engine import RedisService
 from quorate.services.counter import CounterService
 from quorate.services.loading import load_service
 
 
 def test_a_built_in_service_has_a_short_name() -> None:
     assert isinstance(load_service("counter"), CounterService)
+
+
+def test_a_cluster_file_may_name_the_class_of_redis_as_0_1_did() -> None:
+    assert type(load_service("quorate.services.redis:RedisService")) is RedisService
 
 
 def test_an_own_service_is_found_in_the_current_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -271,6 +271,3 @@ def _describe_running(call: Call) -> SlowCall:
         title = f"the service's `{call.method}`"
     number = 0 if call.context is None or call.method == "query" else call.context.sequence_number
     return SlowCall(title, number, is_state_transfer=call.method == "install")
-
-
-WatchedService = LoggedService  # its name until 0.5

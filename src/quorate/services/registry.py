@@ -30,6 +30,8 @@ BUILT_IN: Final = {
 SHORT_NAMES: Final = {name.removeprefix("quorate."): name for name in BUILT_IN}
 """Maps the short names used on the command line to service names."""
 DEFAULT_SERVICE: Final = "redis"
+_MOVED_CLASSES: Final = {"quorate.services.redis:RedisService": "quorate.redis.engine:RedisService"}
+"""A `cluster.toml` of 0.1 or 0.2 may name this class. The name cannot be edited there, as stored data contain it."""
 
 
 def _as_text(result: bytes) -> str:
@@ -113,7 +115,7 @@ class Description(NamedTuple):
 def describe(name: str) -> Description:
     """The description of a service. A user's service has the defaults, and is not imported here."""
     if name not in BUILT_IN:
-        return Description(name)
+        return Description(_MOVED_CLASSES.get(name, name))
     return cast(Description, import_module(BUILT_IN[name]).DESCRIPTION)
 
 

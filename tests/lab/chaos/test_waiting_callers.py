@@ -8,9 +8,9 @@ import asyncio
 import pytest
 
 from lab.chaos.engine import Engine
-from quorate.lab.chaos import waiting_callers
 from quorate.lab.chaos.history import OperationRecord
 from quorate.redis.gateway import serve_redis
+from quorate.redis.lab import waiting_callers
 from quorate.redis.lab.deliveries import wrong_with_messages, wrong_with_queue
 from quorate.redis.lab.waiting_callers import WaitingCallers
 

@@ -62,7 +62,7 @@ def test_an_upgrade_that_would_change_the_class_of_a_timers_argument_is_refused(
 
 
 def test_a_client_knows_the_results_of_the_ready_made_classes_without_having_used_them():
-    read = "from quorate.objects import codec, scopes; import sys; written = sys.stdin.buffer.read()"
+    read = "from quorate.objects.values import codec, scopes; import sys; written = sys.stdin.buffer.read()"
     program = f"{read}; print(codec.read(written, scopes.OpenScope()).token)"
     done = subprocess.run(
         [sys.executable, "-c", program], input=codec.write(Grant(7, None)), capture_output=True, check=True

@@ -45,13 +45,14 @@ Homes = dict[str, list[list[str]]]
 Renamed = dict[str, list[str]]
 """Maps a removed class's name to its possible new names (`objects.evolution.moves`). An ambiguous name is keyed as
 `module:name`."""
-_NAMED_IN_REPLIES: Final = (
-    "quorate.batteries",
-    "quorate.objects.hints",
-    "quorate.objects.instances",
-    "quorate.objects.upgrade",
-)
-"""Modules that a client imports on demand when a reply names them, as `import quorate` does not load them."""
+_NAMED_IN_REPLIES: Final = {
+    "quorate.batteries": "quorate.batteries",
+    "quorate.objects.hints": "quorate.objects.values.hints",
+    "quorate.objects.instances": "quorate.objects.values.instances",
+    "quorate.objects.upgrade": "quorate.objects.evolution.upgrade",
+}
+"""Maps the module names that replies and stored values contain to the modules that define those classes. A client
+imports them on demand, as `import quorate` does not load them."""
 
 
 class Scope:
@@ -126,8 +127,8 @@ class OpenScope(Scope):
         if known is not None:
             return known
         if module in _NAMED_IN_REPLIES:
-            import_module(module)
-        for place in (module, "__main__"):
+            import_module(_NAMED_IN_REPLIES[module])
+        for place in (_NAMED_IN_REPLIES.get(module, module), "__main__"):
             with suppress(KeyError, TypeError):
                 found: Any = sys.modules[place]
                 for part in name.removesuffix(_EXACT).split("."):

@@ -74,6 +74,3 @@ class CompiledDiskWriter(DiskWriter):
         if stable > self._stable:
             self._stable = stable
             self._forget_states(stable)
-
-
-CompiledKeeper = CompiledDiskWriter  # its name until 0.5

@@ -365,6 +365,3 @@ def _speak_of_a_state(records: Sequence[Record]) -> bool:
 
 def _nothing() -> None:
     """Do nothing."""
-
-
-Keeper, PythonKeeper = DiskWriter, PythonDiskWriter  # their names until 0.5

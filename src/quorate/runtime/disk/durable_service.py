@@ -146,6 +146,3 @@ class DurableService(ServiceWrapper):
         data = self.inner.fetch(sequence_number, path) or b""
         require(kind_of_node(path, data, digest) is NodeKind.LEAF, f"the leaf {path} of the state has its digest")
         return data
-
-
-KeptService = DurableService  # its name until 0.5
