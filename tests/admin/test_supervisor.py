@@ -9,6 +9,7 @@ import pytest
 
 from quorate.admin import supervisor
 from quorate.admin.standing import ClusterStatus
+from quorate.admin.ui import UI
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.monitor.answers import NoAnswer
@@ -23,7 +24,7 @@ def test_a_failure_to_watch_is_told_once_and_ends_nothing(tmp_path, monkeypatch,
 
     async def watch():
         cluster = create_cluster(tmp_path / "cluster", [("127.0.0.1", 1)], "redis", Settings())
-        await supervisor.Supervisor(cluster, {}, print, None, "warning")._watch_views(None)
+        await supervisor.Supervisor(cluster, {}, print, UI(), None, "warning")._watch_views(None)
 
     monkeypatch.setattr(supervisor, "standing_of", fail)
     monkeypatch.setattr(supervisor, "_WATCH_SECONDS", 0)
@@ -46,7 +47,7 @@ def test_the_start_does_not_wait_for_ever_for_one_replica(monkeypatch, capsys, h
     async def start():
         configuration = SimpleNamespace(number=0, service="redis", replica_count=4)
         one = supervisor.Supervisor(
-            SimpleNamespace(configuration=configuration, replica=lambda at: Path("a")), {}, print, None, ""
+            SimpleNamespace(configuration=configuration, replica=lambda at: Path("a")), {}, print, UI(), None, ""
         )
         one._look, one._running_members, one._describe_waiting = look, lambda: {0: None}, str
         await one._await_replicas(None)
@@ -62,7 +63,7 @@ def test_the_start_does_not_wait_for_ever_for_one_replica(monkeypatch, capsys, h
 def test_a_lab_suggests_an_attack_only_if_its_service_has_a_workload(tmp_path, service, can_be_attacked):
     async def examples():
         cluster = create_cluster(tmp_path / "cluster", [("127.0.0.1", 1)], service, Settings())
-        return list(supervisor.Supervisor(cluster, {}, print, None, "warning", is_laboratory=True)._examples())
+        return list(supervisor.Supervisor(cluster, {}, print, UI(), None, "warning", is_laboratory=True)._examples())
 
     assert any(" attack " in example for example in asyncio.run(examples())) == can_be_attacked
 

@@ -64,9 +64,10 @@ def test_a_class_is_called_inspected_and_reloaded(start_cluster, prices):
     assert objects(shop, *hold, "1") == "10\n"
     Path("ticket_shop.py").write_text(SOURCE + "    sold: int = 0\n    def upgarde(self, old): ...")
     prices.write_text("TOTAL = 300")
+    cluster.line("not reloaded.*Event.upgarde looks like")
+    Path("ticket_shop.py").write_text(SOURCE + "    sold: int = 0")
     cluster.event("reloaded")
     cluster.line("Event.sold: field added")
-    cluster.line("Event.upgarde looks like")
     assert objects(shop, *hold, "3", "bob") == "100\n"
     cluster.line("for bob")
     assert cluster.end() == 0

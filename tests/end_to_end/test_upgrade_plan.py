@@ -88,7 +88,50 @@ def test_the_plan_comes_before_each_approval(start_cluster, tmp_path, monkeypatc
     module.write_text(SOURCE.replace("revoked", "is_revoked"))
     asked = declined("upgrade", "data", "registry")
     assert (asked.returncode, "[y/N]" in asked.stderr) == (1, True), asked.stderr
+    assert "upgrade data registry --timeout 60 --yes\n" in quorate("upgrade", "data", "registry", code=1)
     assert "open proposals: 0" in quorate("proposal", "list", "data")
-    for said in (quorate("upgrade", "data", "registry", code=5), quorate("proposal", "approve", "second", "1")):
+    proposed = quorate("upgrade", "data", "registry", "--yes", code=5)
+    for said in (proposed, quorate("proposal", "approve", "second", "1", "--yes")):
         assert "Certificate.revoked: field removed" in said
         assert "loses `revoked` and gains `is_revoked`" in said
+
+
+BANK = """
+import quorate
+
+@quorate.replicated
+class Account:
+    balance: int = 0
+
+    def deposit(self, amount: int) -> int:
+        self.balance += amount
+        return self.balance
+"""
+
+
+def test_without_a_terminal_a_renamed_field_is_reset_only_with_the_flag(start_cluster, tmp_path, monkeypatch):
+    def deposit(amount):
+        return int(quorate("objects", "call", cluster.directory, "Account", "alice", "deposit", amount))
+
+    def up(*options):
+        return start_cluster(*options, directory=cluster.directory, with_redis=False).wait_until_up()
+
+    monkeypatch.chdir(tmp_path)
+    (module := Path("bank.py")).write_text(BANK)
+    cluster = start_cluster("--service", "bank", "--replicas", "1", with_redis=False).wait_until_up()
+    deposit("100")
+    module.write_text(renamed := BANK.replace("balance", "funds"))
+    assert "loses `balance` and gains `funds`" in quorate("upgrade", cluster.directory, "bank", code=1)
+    assert deposit("1") == 101
+    cluster.end()
+
+    refused = run_quorate("up", cluster.directory)
+    assert (refused.returncode, "loses `balance`" in refused.stdout) == (1, True), refused.stderr
+    assert refused.stderr.endswith(f" up {cluster.directory} --yes\n")
+    module.write_text(BANK)
+    cluster = up()
+    assert deposit("1") == 102
+    cluster.end()
+    module.write_text(renamed)
+    cluster = up("--yes")
+    assert deposit("1") == 1

@@ -25,7 +25,8 @@ from quorate.admin.newcomers import retire
 from quorate.admin.reloading import SourceWatcher, run_upgrade
 from quorate.admin.standing import ClusterStatus, standing_of
 from quorate.admin.start_plan import EXITED, LocalReplicas, StartPlan, plan_start
-from quorate.admin.versions import running_version, switch
+from quorate.admin.ui import UI, NotConfirmed
+from quorate.admin.versions import accept_losses, running_version, switch
 from quorate.client.aio import AsyncClient
 from quorate.client.changes import named_former_replicas, named_replicas
 from quorate.config import Member
@@ -41,6 +42,7 @@ from quorate.messages.report import CHANGING_VIEW, CONNECTED, LOST_VOTES, RECOVE
 from quorate.monitor.answers import Answer, NoAnswer
 from quorate.monitor.health import Health, assess, entered_view
 from quorate.monitor.survey import ask_all
+from quorate.objects.evolution.plan import Plan
 from quorate.runtime.disk.durability import STORAGE_FOLDER
 from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.lifetime import environment_for, is_running
@@ -76,6 +78,7 @@ class Supervisor:
         cluster: ClusterFolder,
         local: LocalReplicas,
         emit: Emit,
+        ui: UI,
         listener: Listener | None,
         log_level: str,
         is_laboratory: bool = False,
@@ -86,6 +89,7 @@ class Supervisor:
         self._local = local
         self._reloads = reloads
         self._emit = emit
+        self._ui = ui
         self._metrics = metrics
         self._cluster = cluster
         self._service = cluster.configuration.service
@@ -312,17 +316,26 @@ class Supervisor:
         service = client.configuration.service
         if (path := source_of(service)) is None:
             return None
+        name = service if path.stem == "__init__" else f"{service}.py"
+
+        def show(plan: Plan) -> bool:
+            self._emit("notice", f"{name} has changed")
+            for change in plan.changes:
+                self._emit("notice", f"  {change}")
+            for warning in plan.warnings:
+                self._warn(warning)
+            return accept_losses(plan, self._ui)
+
         try:
-            switched = await switch(client, service, _SWITCH_SECONDS)
+            switched = await switch(client, service, _SWITCH_SECONDS, show)
+        except NotConfirmed:
+            raise
         except QuorateError as error:
             answers = await ask_all(client, _ANSWER_SECONDS)
             return describe_failed_switch(assess(client.configuration, answers), error)
         if switched.is_new:
-            name = service if path.stem == "__init__" else f"{service}.py"
-            self._emit("notice", f"{name} has changed: the cluster uses version {switched.version} now")
-        for change in switched.plan.changes:
-            self._emit("notice", f"  {change}")
-        for warning in switched.plan.warnings:
+            self._emit("notice", f"the cluster uses version {switched.version} now")
+        for warning in () if switched.is_new else switched.plan.warnings:
             self._warn(warning)
         return None
 

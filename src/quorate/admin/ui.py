@@ -7,6 +7,11 @@ from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
 from quorate.auth.keyfile import passphrase_of_environment
+from quorate.errors import QuorateError
+
+
+class NotConfirmed(QuorateError):
+    """A change needs the user's yes, and nobody could be asked."""
 
 
 class UI:
@@ -19,7 +24,7 @@ class UI:
         """Report a possible mistake."""
 
     def confirm(self, question: str) -> bool:
-        """Ask for confirmation, and raise if the user declines.
+        """Ask for confirmation, and raise unless the user gives it. A program that calls the library has decided.
 
         Return whether a prompt was shown, in which case the caller polls the cluster's status again.
         """

@@ -7,10 +7,11 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
 from difflib import unified_diff
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from quorate import features
 from quorate.admin.standing import ClusterStatus, standing_of
+from quorate.admin.ui import UI
 from quorate.backup.classes import has_versions, module_of
 from quorate.client.aio import AsyncClient
 from quorate.core.quorum import quorums_of
@@ -29,6 +30,10 @@ from quorate.objects.inspection import READ_CATALOGUE
 from quorate.objects.opened import call_of_service, results_of, written
 from quorate.service_import import search_current_folder
 from quorate.services.loading import source_of, try_version
+
+_NOT_COMPARED: Final = (
+    "a renamed or removed field would go unnoticed before state format 4: first run `quorate upgrade` without MODULE"
+)
 
 
 class Switched(NamedTuple):
@@ -142,9 +147,12 @@ async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeo
     return plan
 
 
-async def switch(
-    client: AsyncClient, module: str, timeout: float, show: Callable[[Plan], bool] = lambda _: False
-) -> Switched:
+def accept_losses(plan: Plan, ui: UI) -> bool:
+    """Raise unless the plan loses nothing, or the user accepts that. Returns whether the user was asked."""
+    return plan.may_lose_values and ui.confirm("Upgrade, although stored values may be lost or misread?")
+
+
+async def switch(client: AsyncClient, module: str, timeout: float, show: Callable[[Plan], bool]) -> Switched:
     """Upgrade the cluster to the module's version on disk, provided that enough replicas have it.
 
     *show* gets the plan before anything is approved. It may raise, and returns whether it has waited for an answer.
@@ -160,7 +168,8 @@ async def switch(
                 plan = await _plan(client, kinds, version, timeout) or plan
             return Switched(module, version, is_new=False, taken_back=pending or None, plan=plan)
         left_out = await refuse_unless_staged(client, version, timeout / 2)
-        plan = await _plan(client, kinds, version, timeout) or plan
+        unchecked = plan._replace(warnings=[*plan.warnings, _NOT_COMPARED], may_lose_values=True)
+        plan = await _plan(client, kinds, version, timeout) or unchecked
     has_waited = show(plan := plan._replace(warnings=[*plan.warnings, *left_out]))
     async with _within(timeout):
         if has_waited:

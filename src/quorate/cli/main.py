@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, cast
 import click
 
 import quorate
-from quorate.cli.common.options import WANTS_JSON
+from quorate.cli.common.options import COMMAND_LINE, WANTS_JSON
 from quorate.cli.common.output import print_json
 from quorate.errors import AwaitsApproval, ConfigurationError, QuorateError
 from quorate.exit_codes import ExitCode
@@ -162,6 +162,7 @@ class LazyGroup(click.Group):
         alike = get_close_matches(args[0], LISTED)
         if alike and args[0] not in COMMANDS:
             ctx.fail(f"No such command {args[0]!r}. Did you mean {' or '.join(map(repr, alike))}?")
+        ctx.meta[COMMAND_LINE] = tuple(args)
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

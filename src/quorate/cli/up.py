@@ -35,6 +35,7 @@ from quorate.cli.common.native_notice import tell_if_native_is_missing
 from quorate.cli.common.options import log_level_option
 from quorate.cli.common.output import say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.terminal import Terminal
 from quorate.client.following import write_down
 from quorate.config import DEFAULT_DURABILITY, ClusterConfiguration, new_settings
 from quorate.core.quorum import quorums_of
@@ -109,6 +110,7 @@ class Wanted(NamedTuple):
     help=f"The durability of a new cluster.  [default: {DEFAULT_DURABILITY}; with --lab: memory]",
 )
 @click.option("--reload", is_flag=True, help="Upgrade the replicated classes whenever one of their files is saved.")
+@click.option("--yes", is_flag=True, help="At the start, adopt changed classes even if data may be lost or misread.")
 @click.option("--tls", is_flag=True, help="Use TLS between all processes of a new cluster.")
 @passphrase_option
 @click.option(
@@ -130,6 +132,7 @@ def up(
     service: str | None,
     durability: Durability | None,
     reload: bool,
+    yes: bool,
     tls: bool,
     lab: bool,
     as_json: bool,
@@ -143,6 +146,9 @@ def up(
     Waits for all replicas, and continues with a quorum if some cannot start or be reached. Runs until Ctrl-C or
     SIGTERM, which stops the gateway and then the replicas. A process that ends is reported and stays down, except
     that a replica that a call has crashed is started again, to vote on dropping that call (see call_cpu_ms).
+
+    If the replicated classes have changed, it upgrades them as `quorate upgrade` does. If that may lose or misread
+    data, it needs a yes at a terminal, or --yes.
 
     \b
     With --json each line has `event`, `text` and these fields:
@@ -164,8 +170,9 @@ def up(
     \b
     Example:  quorate up --replicas 7 --redis 127.0.0.1:6380
 
-    Exit codes: 0 stopped by Ctrl-C or SIGTERM; 1 the cluster did not come up, or all local replicas exited and the
-    remote replicas are too few for a quorum; 2 an option or the folder is wrong, or a port that it needs is taken.
+    Exit codes: 0 stopped by Ctrl-C or SIGTERM; 1 the cluster did not come up, a loss was not accepted, or all local
+    replicas exited and the remote replicas are too few for a quorum; 2 an option or the folder is wrong, or a port that
+    it needs is taken.
     """
     if tls and lab:
         raise ConfigurationError("a laboratory does not support TLS: leave out --tls, or --lab")
@@ -187,7 +194,8 @@ def up(
         plan_start(cluster.configuration, local).require_quorum()
         cluster = _prepare(cluster, here, fresh, emit)
         addresses = [] if no_metrics or lab else _metrics_addresses(first, cluster.configuration, listener)
-        make_supervisor = partial(Supervisor, cluster, local, emit, listener, log_level, lab, addresses, reload)
+        ui = Terminal(as_json, yes)
+        make_supervisor = partial(Supervisor, cluster, local, emit, ui, listener, log_level, lab, addresses, reload)
         sys.exit(uvloop.run(_run(make_supervisor)))
 
 

@@ -10,7 +10,7 @@ import click
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.standing import in_time
-from quorate.admin.versions import Switched, difference, preview, switch
+from quorate.admin.versions import Switched, accept_losses, difference, preview, switch
 from quorate.backup.classes import has_versions
 from quorate.cli.common.directory import (
     ClusterCommand,
@@ -35,7 +35,7 @@ from quorate.wording import printable
 @click.argument("module", required=False)
 @click.option("--dry-run", is_flag=True, help="Print what the new version of MODULE would change, and change nothing.")
 @click.option("--diff", is_flag=True, help="Like --dry-run, and also print the difference in source.")
-@click.option("--yes", is_flag=True, help="Do not ask if a field seems renamed, as when there is no terminal.")
+@click.option("--yes", is_flag=True, help="Go on without asking, even if data may be lost or misread.")
 @click.option("--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the replicas.")
 @json_option
 @passphrase_option
@@ -48,7 +48,8 @@ def upgrade(
 
     With MODULE, all replicas change at the same sequence number to the version of MODULE that is in the current folder.
     Run `quorate stage` on every replica's machine first. Before the switch, the command prints which fields change,
-    also in records, and which migrations will run. It warns of likely mistakes, and asks if values may be lost.
+    also in records, and which migrations will run. If a field, an enum member or a migration would be lost or
+    misread, it needs a yes at a terminal, or --yes.
 
     Without MODULE, all replicas switch to the newest state format, which ends a rolling upgrade. First restart the
     replicas with the new version of Quorate, one at a time. There is no downgrade: from then on an older version cannot
@@ -63,8 +64,8 @@ def upgrade(
               quorate upgrade quorate-data bank
 
     Exit codes: 0 the cluster uses the new version or format; 1 a replica lacks it or is unreachable, the disks are
-    nearly full, the client is not an administrator, or the request timed out; 2 DIRECTORY is not a client's folder, or
-    there is no such MODULE; 5 the change awaits approvals.
+    nearly full, a loss was not accepted, the client is not an administrator, or the request timed out; 2 DIRECTORY is
+    not a client's folder, or there is no such MODULE; 5 the change awaits approvals.
     """
     _, configuration = load_requester(directory, ask_passphrase)
     if module is not None:
@@ -115,7 +116,7 @@ def _print_plan(plan: Plan, as_json: bool = False) -> None:
 def _switch(directory: Path, module: str, timeout: float, as_json: bool, yes: bool) -> None:
     def show(plan: Plan) -> bool:
         _print_plan(plan, as_json)
-        return plan.may_lose_values and Terminal(as_json, yes).confirm("Upgrade without that migration?")
+        return accept_losses(plan, Terminal(as_json, yes))
 
     async def run() -> Switched:
         async with connect(directory, timeout) as client:

@@ -320,7 +320,7 @@ def test_an_upgrade_to_a_file_that_cannot_be_used_is_refused_before_the_cluster_
     write({"till.py": till("import nothing_of_this_name")}, 1)
     client = SimpleNamespace(configuration=SimpleNamespace(service="till"))
     with pytest.raises(ConfigurationError, match="nothing_of_this_name"):
-        asyncio.run(switch(client, "till", 1))
+        asyncio.run(switch(client, "till", 1, lambda _: False))
     assert not Path("till.versions").exists()
 
 

@@ -78,7 +78,8 @@ def test_the_plan_names_the_fields_of_records_and_warns_of_a_renaming(bank_of, k
     assert plan.may_lose_values
     assert "Cert in Account.certs loses `revoked` and gains `is_revoked`" in plan.warnings[0]
     assert "`upgrade_certs`" in plan.warnings[0]
-    assert not bank.plan(CERTS + MIGRATION, renamed).may_lose_values
+    assert bank.plan(CERTS + MIGRATION, renamed).may_lose_values
+    assert not bank.plan(CERTS + MIGRATION + " and old[0]['cert']['revoked']", renamed).may_lose_values
     assert bank.plan(CERTS + "def upgrade(self, old): self.do('')", renamed).may_lose_values
 
 
@@ -86,6 +87,32 @@ def test_a_renamed_field_of_the_class_gets_the_same_warning(bank_of):
     bank = bank_of(BEFORE)
     assert "Account loses `euros` and gains `cents`" in bank.plan(BEFORE.replace("euros", "cents")).warnings[0]
     assert not bank.plan(AFTER).may_lose_values
+
+
+def test_a_removed_field_is_a_loss_unless_a_migration_reads_it(bank_of):
+    bank, without = bank_of(BEFORE), BEFORE.replace("euros: int = 0", "")
+    assert bank.plan(without).warnings == ["Account loses `euros`, with the stored values"]
+    assert bank.plan(without + "def upgrade(self, old): self.kept = 1").may_lose_values
+    assert not bank.plan(without + "def upgrade(self, old): self.kept = old['euros']").may_lose_values
+    assert not bank.plan(BEFORE + "more: int = 0").may_lose_values
+
+
+def test_a_misspelled_migration_is_a_loss(bank_of):
+    assert bank_of(BEFORE).plan(BEFORE + "def upgarde(self, old): self.euros *= 100").may_lose_values
+
+
+def test_a_migration_that_would_run_again_under_another_name_is_a_loss(bank_of):
+    def named(name, factor=100):
+        return f"{BEFORE}@quorate.migration('{name}')\ndef upgrade(self, old): self.euros = {factor} * old['euros']"
+
+    bank = bank_of(BEFORE)
+    bank["a"].do("")
+    bank.switch(named("cents"))
+    assert not bank.plan(named("cents") + "  # a comment").may_lose_values
+    assert 'already run as "cents"' in bank.plan(named("to cents")).warnings[0]
+    assert not bank.plan(named("mills", 10)).may_lose_values
+    bank.switch(named("mills", 10))
+    assert bank.plan(named("to cents")).may_lose_values
 
 
 def test_the_plan_names_a_member_that_an_enum_in_a_record_has_lost(bank_of):

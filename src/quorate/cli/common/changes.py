@@ -17,7 +17,7 @@ from quorate.cli.common.directory import directory_argument
 from quorate.cli.common.options import Seconds, json_option, timeout_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import passphrase_option
-from quorate.cli.common.terminal import Terminal
+from quorate.cli.common.terminal import Terminal, has_terminal
 from quorate.client.changes import named_replicas
 from quorate.config import ClusterConfiguration
 
@@ -29,7 +29,11 @@ def change_options(command: Callable[..., None]) -> Callable[..., None]:
     def run(
         directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, ignore_old_clients: bool, **own: Any
     ) -> None:
-        command(Options(directory, timeout, wait, Terminal(as_json, yes), ignore_old_clients), as_json, **own)
+        command(
+            Options(directory, timeout, wait, Terminal(as_json, yes or not has_terminal()), ignore_old_clients),
+            as_json,
+            **own,
+        )
 
     wait = click.option(
         "--wait", default=WAIT_SECONDS, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."

@@ -11,6 +11,7 @@ import click
 from quorate.units import parse_duration
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
+COMMAND_LINE: Final = "quorate.command_line"
 WANTS_JSON: Final = "quorate.wants_json"
 """Key in click's `Context.meta` that tells the error handler in `cli.main` that `--json` was given."""
 

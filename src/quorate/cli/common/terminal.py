@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import signal
 import sys
 from collections.abc import Callable
@@ -10,17 +11,32 @@ from pathlib import Path
 
 import click
 
-from quorate.admin.ui import UI
+from quorate.admin.ui import UI, NotConfirmed
+from quorate.cli.common.options import COMMAND_LINE
 from quorate.cli.common.passphrase import ask_passphrase
+from quorate.host.own_command import own_name
 from quorate.wording import printable
 
 
-class Terminal(UI):
-    """Terminal prompts and output. *as_json* reserves standard output for the result. *is_confirmed* is `--yes`."""
+def has_terminal() -> bool:
+    """Whether somebody can answer a question."""
+    return sys.stdin is not None and sys.stdin.isatty()
 
-    def __init__(self, as_json: bool = False, is_confirmed: bool = False) -> None:
+
+def _command_line_with(flag: str) -> str:
+    words = list(click.get_current_context().meta[COMMAND_LINE])
+    words.insert(words.index("--") if "--" in words else len(words), flag)
+    return f"{own_name()} {shlex.join(words)}"
+
+
+class Terminal(UI):
+    """Terminal prompts and output. *as_json* reserves standard output for the result. *is_confirmed* says whether
+    *flag* was given."""
+
+    def __init__(self, as_json: bool = False, is_confirmed: bool = False, flag: str = "--yes") -> None:
         self._as_json = as_json
         self._is_confirmed = is_confirmed
+        self._flag = flag
 
     def tell(self, line: str) -> None:
         """Print a line."""
@@ -31,9 +47,15 @@ class Terminal(UI):
         click.echo(printable(f"WARNING: {line}"), err=True)
 
     def confirm(self, question: str) -> bool:
-        """Prompt if there is a terminal and no `--yes`, and return whether it prompted. Raises click.Abort on a no."""
-        if self._is_confirmed or not sys.stdin.isatty():
+        """Decide, for every command, whether something that may lose or misstate data goes on: only with the flag, or
+        after a yes at a terminal. Returns whether it prompted. Raises NotConfirmed, or click.Abort on a no."""
+        if self._is_confirmed:
             return False
+        if not has_terminal():
+            raise NotConfirmed(
+                f'nothing was changed, as there is no terminal to ask "{question}" To go on, run: '
+                f"{_command_line_with(self._flag)}"
+            )
         handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # asyncio's cannot interrupt a prompt
         try:
             click.confirm(question, err=True, abort=True)

@@ -6,7 +6,9 @@ without a new state format.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import product
 from typing import Final, NamedTuple
 
 from quorate import features
@@ -40,7 +42,7 @@ class Plan(NamedTuple):
     unreadable: Sequence[str] = ()
     """Stored records that the version could not read. The commands refuse it, like a class's field without default."""
     may_lose_values: bool = False
-    """Whether one of the warnings is about a field that seems renamed without a migration, or a lost member."""
+    """Whether one of the warnings is about a field, an enum member or a migration that would be lost or misread."""
 
 
 def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, state_format: int) -> Plan:
@@ -49,19 +51,17 @@ def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, sta
     own = {after.name_of(kind): kind for kind in kinds.values() if not kind.is_built_in}
     in_force = [name for name, one in before.classes.items() if one.declared and one.declared.version == before.version]
     changes = [f"{name}: class removed" for name in in_force if name not in own]
-    warnings, losses, unreadable = misplaced(list(own.values())), list[str](), list[str]()
-    warnings += unsupported_annotations(kinds)
+    warnings, losses, unreadable = unsupported_annotations(kinds), misplaced(list(own.values())), list[str]()
     for name, kind in own.items():
         if name not in in_force:
             changes.append(f"{name}: class added")
         if (history := before.classes.get(name)) is not None:
             comparison = _Comparison(name, kind, history, after.classes[name], after.renamed)
             changes += comparison.changes()
-            losses += comparison.losses()
+            losses += (*likely_mistakes(history, kind), *comparison.losses(), *comparison.repetitions())
             unreadable += comparison.unreadable()
-            warnings += likely_mistakes(history, kind)
             if history.declared is not None and after.classes[name].level <= history.level:
-                warnings += hidden_by_properties(name, history.declared.fields, kind)
+                losses += hidden_by_properties(name, history.declared.fields, kind)
     for member in _removed_members(before, after):
         changes.append(f"{member}: member removed")
         losses.append(f"stored values with `{member}` could not be read: keep that name as an alias, or migrate them")
@@ -106,6 +106,7 @@ class _Comparison:
     def __init__(self, title: str, kind: Kind, before: History, after: History, renamed: Renamed) -> None:
         self._title, self._kind = title, kind
         self._old, self._new = ({} if one.declared is None else one.declared.fields for one in (before, after))
+        self._earlier = before.migrations
         self._running = [one for one in after.migrations[before.level : after.level] if not one.is_abandoned]
         self._withdrawn = before.migrations[after.level : before.level]
         self._records: dict[str, list[RecordChange]] = {
@@ -129,16 +130,28 @@ class _Comparison:
             yield f'{method}: migration "{one.name}" is withdrawn, and migrated data is rejected'
 
     def losses(self) -> Iterator[str]:
-        """Report fields that seem renamed, and that no migration sets."""
-        removed = [name for name in self._old if name not in self._new]
-        added = [name for name in self._new if name not in self._old]
-        if removed and added and not self._is_migrated(""):
-            yield _renaming(self._title, removed, added, "")
+        """Report removed fields that no migration reads."""
+        if lost := self._unread([name for name in self._old if name not in self._new], ""):
+            yield _loss(self._title, lost, [name for name in self._new if name not in self._old], "")
         for name, changes in self._records.items():
             target = self._target_of(name)
-            for one in () if self._is_migrated(target) else changes:
-                if one.removed and one.added:
-                    yield _renaming(f"{one.record.name} in {self._title}.{name}", one.removed, one.added, target)
+            for one in changes:
+                if lost := self._unread(one.removed, target):
+                    yield _loss(f"{one.record.name} in {self._title}.{name}", lost, one.added, target)
+
+    def repetitions(self) -> Iterator[str]:
+        """Report migrations whose code has already run under another name."""
+        for new, old in product(self._running, self._earlier):
+            if new.target == old.target and new.name != old.name and new.without_names == old.without_names:
+                yield (
+                    f'{self._title}.{name_of_migration(new.target)} has already run as "{old.name}", and would run '
+                    f'again as "{new.name}": if that is not meant, give it its old name'
+                )
+
+    def _unread(self, fields: list[str], target: str) -> list[str]:
+        """The fields that no migration reads. Reading one takes its name as a string, perhaps in a helper."""
+        sources = b"\n".join(self._kind.sources.values()) if self._is_migrated(target) else b""
+        return [name for name in fields if not re.search(f"[\"']{name}[\"']".encode(), sources)]
 
     def unreadable(self) -> Iterator[str]:
         """Report stored records that would not fit. `upgrade` counts for a container too, as it may refill that."""
@@ -156,8 +169,10 @@ class _Comparison:
         return any(one.target == target for one in (*self._running, *self._withdrawn))
 
 
-def _renaming(title: str, removed: list[str], added: list[str], target: str) -> str:
+def _loss(title: str, removed: list[str], added: list[str], target: str) -> str:
     old, new = (", ".join(f"`{name}`" for name in names) for names in (removed, added))
+    if not added:
+        return f"{title} loses {old}, with the stored values"
     return (
         f"{title} loses {old} and gains {new}. If that is a renaming, the stored values are replaced by the default: "
         f"copy them in the migration `{name_of_migration(target)}`"
