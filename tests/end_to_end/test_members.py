@@ -32,7 +32,6 @@ from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
 from quorate.messages.access import Grant, decode_operation
 from quorate.messages.members import Membership, decode_members
-from quorate.net.handshake import NO_HALF
 from quorate.redis.tools import redis_operation
 from support.clusters import eventually, is_alive, run_quorate
 from support.files.rig import need_fuse, unmount
@@ -455,18 +454,6 @@ def test_a_proposal_from_before_a_restore_cannot_be_approved(start_cluster, tmp_
     start_cluster(directory=directory).wait_until_up()
     assert "open proposals: 0" in done("proposal", "list", directory)
     done("proposal", "approve", directory, 1, code=2)
-
-
-def test_no_change_shuts_out_a_client_of_an_earlier_version(start_cluster, tmp_path, monkeypatch):
-    directory = start_cluster(with_redis=False).wait_until_up().directory
-    done("client", "add", directory, "old", "--out", tmp_path / "old")
-    monkeypatch.setattr("quorate.client.replicas.FOLLOWS_CHANGES", NO_HALF)  # as af37676 greets
-    with quorate.connect_sync(tmp_path / "old"):
-        for command in (("settings", directory, "clock_skew_ms=6000"), ("member", "replace", directory, 0)):
-            assert "would shut out client old" in done(*command, code=1)
-        done("settings", directory, "clock_skew_ms=7000", "--ignore-old-clients")
-    assert not (directory / "replica-4").exists()
-    done("settings", directory, "clock_skew_ms=6000")
 
 
 def test_approved_changes_replace_the_clients_that_hold_their_keys_and_names(start_cluster, tmp_path):

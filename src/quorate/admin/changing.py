@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from quorate.admin.connecting import connect
 from quorate.admin.pending_changes import PendingChange, PendingChangeFile
-from quorate.admin.refusals import another_change, refuse_harm, refuse_old_format, refuse_outdated_clients
+from quorate.admin.refusals import another_change, refuse_harm, refuse_old_format
 from quorate.admin.standing import (
     GLANCE_SECONDS,
     AcceptedChange,
@@ -52,7 +52,6 @@ class Change:
         async with connect(self._options.directory, self._options.timeout, passphrase=passphrase) as client:
             standing = await until_executing(client, self._options.timeout)
             refuse_old_format(standing)
-            refuse_outdated_clients(standing, self._options.ignore_old_clients)  # before any folder is made
             pending = await self._resumed(client, standing) or self._begun(standing.configuration, make_wish(standing))
             self._file.save(pending)  # if the user declines, the next run reuses the newcomers' folders
             await self._take_steps(client, await self._announce(client, standing, pending.wish), pending)
@@ -157,7 +156,7 @@ class Change:
         """Plan the remaining steps. Raises an error if one is unsafe, or a newcomer does not answer."""
         steps = _steps_of(standing, wish)
         for step in steps if standing.change is None else ():
-            await refuse_harm(standing, step, self._options.ignore_old_clients)
+            await refuse_harm(standing, step)
         for member in wish.joining if steps and not self.starts_newcomers else ():
             if member not in standing.configuration.replicas:
                 await self._watcher.await_newcomer(standing.configuration, member)

@@ -36,9 +36,8 @@ def refuse_old_format(standing: ClusterStatus) -> None:
         )
 
 
-async def refuse_harm(standing: ClusterStatus, step: Membership, ignore_old_clients: bool = False) -> None:
+async def refuse_harm(standing: ClusterStatus, step: Membership) -> None:
     """Raise an error if a reconfiguration step would break running clients or leave the cluster unable to work."""
-    refuse_outdated_clients(standing, ignore_old_clients)
     _refuse_lower_limits(standing, settings_in(step))
     _refuse_newer_setting(standing, settings_in(step))
     _refuse_end_of_recovery(standing, step)
@@ -64,15 +63,6 @@ async def _addresses_if_known(member: Member) -> set[tuple[str, int]]:
         async with asyncio.timeout(_LOOKUP_SECONDS):
             return set(await addresses_of(member.host, member.port))
     return set()
-
-
-def refuse_outdated_clients(standing: ClusterStatus, ignore: bool) -> None:
-    """Raise RequestFailed if a connected client is too old to follow a reconfiguration."""
-    if not ignore and (names := standing.outdated_clients):
-        raise RequestFailed(
-            f"nothing was changed: that would shut out {', '.join(names)}, whose version of Quorate cannot follow a "
-            "change. Update what uses that key, stop it, revoke it, or give --ignore-old-clients"
-        )
 
 
 def _refuse_end_of_recovery(standing: ClusterStatus, step: Membership) -> None:

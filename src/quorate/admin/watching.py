@@ -40,8 +40,6 @@ class Options(NamedTuple):
     wait: float = WAIT_SECONDS
     """Seconds to wait for the whole change."""
     ui: UI = UI()
-    ignore_old_clients: bool = False
-    """Whether to go on although connected clients cannot follow a change. Otherwise any client could block it."""
 
 
 class Watcher:

@@ -209,7 +209,7 @@ async def _check_change(options: Options, watcher: Watcher, standing: ClusterSta
     if membership.previous != configuration.identity():
         raise RequestFailed("nothing was changed: the proposal is overtaken; withdraw it, and propose it again")
     check_proposed(configuration, standing.settings, membership, standing.working)
-    await refuse_harm(standing, membership, options.ignore_old_clients)
+    await refuse_harm(standing, membership)
     present = {member.public_key for member in configuration.replicas}
     for member in membership.replicas:
         if member.public_key not in present and not is_made_beside(configuration, member):

@@ -26,11 +26,9 @@ def change_options(command: Callable[..., None]) -> Callable[..., None]:
     """Decorator that adds DIRECTORY and the reconfiguration options, and passes `Options` and `as_json` first."""
 
     @wraps(command)
-    def run(
-        directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, ignore_old_clients: bool, **own: Any
-    ) -> None:
+    def run(directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, **own: Any) -> None:
         command(
-            Options(directory, timeout, wait, Terminal(as_json, yes or not has_terminal()), ignore_old_clients),
+            Options(directory, timeout, wait, Terminal(as_json, yes or not has_terminal())),
             as_json,
             **own,
         )
@@ -39,10 +37,7 @@ def change_options(command: Callable[..., None]) -> Callable[..., None]:
         "--wait", default=WAIT_SECONDS, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."
     )
     yes = click.option("--yes", is_flag=True, help="Skip the confirmation, as when there is no terminal.")
-    ignore = click.option(
-        "--ignore-old-clients", is_flag=True, help="Continue even if clients older than 0.3 would stop."
-    )
-    return directory_argument(yes(ignore(wait(timeout_option(json_option(passphrase_option(run)))))))
+    return directory_argument(yes(wait(timeout_option(json_option(passphrase_option(run))))))
 
 
 def run_change(change: Coroutine[None, None, ClusterConfiguration], as_json: bool) -> None:
