@@ -12,6 +12,7 @@ from quorate.core.ports import Context
 from quorate.errors import RequestFailed
 from quorate.messages.protocol import Reply
 from quorate.messages.reads import ReadReply
+from quorate.net.cipher import LinkKeys
 from quorate.net.tls import Records
 from quorate.objects.direct import Plan, Request
 from quorate.state.table import Table as Table
@@ -211,12 +212,12 @@ class Switchboard:
         key: bytes,
         limits: tuple[int, int, int],
         rate: tuple[float, float, float],
-        records: Records | None = None,
+        encryption: LinkKeys | Records | None = None,
     ) -> int:
         """Take over a connection to this replica, or to the client with this key. *descriptor* is a copy, which is
         closed here. *limits* are the most bytes of a frame that comes, of one that is sent, and of all that wait to be
-        written. *rate* is a `net.limits.Rate`, and *records* are those of a connection with TLS. Returns the
-        link's number."""
+        written. *rate* is a `net.limits.Rate`, and *encryption* has the link's keys, or its TLS. Returns the link's
+        number."""
 
     def put_back(self, link: int, data: bytes) -> None:
         """Take bytes that were read from the socket before it came here, and decrypted if there is TLS."""

@@ -2,8 +2,9 @@
 
 The earlier version comes from git, and is installed with its native extension in build/rolling-upgrade. Clients of both
 versions write all the time. Each checks every answer, and at the end, after all replicas were killed and started again,
-everything that it was told. They go on while a replica is replaced and a setting changes. The exit code is 1 if
-anything is lost, doubled or refused. The earlier version, 0.6 or later, runs this file too, for its clients.
+everything that it was told. `quorate upgrade` shuts out those of the earlier version, whose writes are then checked for
+them. The others go on while a replica is replaced and a setting changes. The exit code is 1 if anything is lost,
+doubled or refused. The earlier version runs this file too, for its clients.
 
 With --short nothing is installed: the earlier version runs in Python, with the packages of this environment. Clients
 write less, and members and settings stay as they are. With --links a relay makes the links long, and there are four
@@ -91,6 +92,15 @@ def write(service: str, name: str, pause: float) -> None:
             raise Failed(f"{name}: the cluster does not hold the {count} writes that it acknowledged")
 
 
+def check(service: str, name: str, count: int) -> None:
+    """Check the writes of a client that was shut out. Its last write, without an answer, may have been executed."""
+    with quorate.connect_sync("shop") as cluster:
+        _, holds = SERVICES[service](cluster, name)
+        entries = [entry(number) for number in range(1, count + 2)]
+        if not (holds(entries[:-1]) or holds(entries)):
+            raise Failed(f"{name}: the cluster does not hold the {count} writes that it acknowledged")
+
+
 Ways = tuple[Callable[[str], int], Callable[[list[str]], bool]]
 
 
@@ -140,34 +150,65 @@ class Upgrade:
         self._service, self._old, self._place, self._stack = service, old, place, stack
         self._replicas: dict[int, subprocess.Popen[bytes]] = {}
         self._clients: dict[str, subprocess.Popen[bytes]] = {}
+        self._shut_out: dict[str, subprocess.Popen[bytes]] = {}
 
     def run(self, *init_options: str) -> None:
         """All steps. Raises Failed."""
+        self.create(*init_options)
+        self.replace_release()
+        self.raise_format()
+        self.restart_and_check()
+
+    def create(self, *init_options: str) -> None:
+        """Make the cluster's folders with the earlier version."""
         (self._place / "journal.py").write_text(JOURNAL)
         options = ("--service", self._service, "--port-base", str(_free_base()), *init_options)
         self._command(self._old, "init", "shop", *options)
         if self._links is not None:
             self._start_relay(self._links)
+
+    def replace_release(self) -> None:
+        """Start the cluster and its clients, and give one replica after the other this version."""
         for number in range(REPLICAS):
             self._start_replica(self._old, number)
         self._wait("the replicas", lambda: all(row["reachable"] for row in self._rows()))
         versions = ("old-client", self._old), ("new-client", sys.executable)
         for (name, python), suffix in product(versions, ("", "-2", "-3", "-4") if self._links else ("",)):
-            name += suffix
-            pace = ["--short"] if self._is_short else []
-            self._clients[name] = self._start(name, python, __file__, *pace, "--write", self._service, name)
+            self._start_client(python, name + suffix)
         self._go_on("all replicas have the earlier version")
         for number in range(REPLICAS):
             self._replicas[number].terminate()
             self._replicas[number].wait()
             self._start_replica(sys.executable, number)
             self._go_on(f"replica {number} has this version")
-        self._go_on(self._command(sys.executable, "upgrade", "shop", "--timeout", str(PATIENCE)).strip())
+
+    def raise_format(self) -> None:
+        """Run `quorate upgrade`, which has to ask before it shuts out the earlier version's clients."""
+        upgrade = (sys.executable, "upgrade", "shop", "--timeout", str(PATIENCE))
+        self._command(*upgrade, codes=(1,))
+        self._shut_out = {name: self._clients.pop(name) for name in list(self._clients) if name.startswith("old-")}
+        self._go_on(self._command(*upgrade, "--yes").strip())
+        if any(row["reachable"] for row in self._rows(self._old)):
+            raise Failed("the earlier version can still connect")
+
+    def restart_and_check(self) -> None:
+        """Add a client, kill and change the cluster, and check all writes."""
+        self._start_client(sys.executable, "late-client")
         self._kill_and_restart()
         if not (self._is_short or self._links):
             self._reconfigure()
         for name in list(self._clients):
             self._finish(name)
+        for name, process in self._shut_out.items():
+            process.kill()
+            process.wait()
+            arguments = ("--check", self._service, name, str(self._written(name)))
+            self._clients[name] = self._start(name, sys.executable, __file__, *arguments)
+            self._finish(name)
+
+    def _start_client(self, python: str, name: str) -> None:
+        pace = ["--short"] if self._is_short else []
+        self._clients[name] = self._start(name, python, __file__, *pace, "--write", self._service, name)
 
     def _start_relay(self, shape: str) -> None:
         from quorate.folders.folder import load_configuration  # the earlier version runs this file too
@@ -234,8 +275,8 @@ class Upgrade:
                 raise Failed(f"{what} did not go on within {PATIENCE:g} seconds: {self._rows()}")
             time.sleep(0.2)
 
-    def _rows(self) -> list[dict[str, Any]]:
-        return list(json.loads(self._command(sys.executable, "status", "shop", "--json", codes=(0, 1)))["replicas"])
+    def _rows(self, python: str = sys.executable) -> list[dict[str, Any]]:
+        return list(json.loads(self._command(python, "status", "shop", "--json", codes=(0, 1)))["replicas"])
 
     def _written(self, name: str) -> int:
         return (self._place / f"{name}.out").read_bytes().count(b"\n")
@@ -326,7 +367,11 @@ def main() -> int:
     parser.add_argument("--links", choices=("long", "narrow", "one-way", "uneven"), help="as for `quorate chaos`")
     parser.add_argument("--short", action="store_true", help="a short run that builds nothing, as in CI")
     parser.add_argument("--write", nargs=2, help=argparse.SUPPRESS)
+    parser.add_argument("--check", nargs=3, help=argparse.SUPPRESS)
     options = parser.parse_args()
+    if options.check:
+        check(*options.check[:2], int(options.check[2]))
+        return 0
     if options.write:
         write(*options.write, SHORT_PAUSE_SECONDS if options.short else 0)
         return 0

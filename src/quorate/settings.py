@@ -150,7 +150,10 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
         ),
     ] = 4
     transport: Annotated[
-        Literal["tcp", "tls"], About("restart", '"tcp", or "tls": TLS 1.3, with a certificate for every member')
+        Literal["tcp", "tls"],
+        About(
+            "restart", '"tcp": encrypted with the keys of the members; or "tls": TLS 1.3, with a certificate for each'
+        ),
     ] = "tcp"
     key_refresh_ms: Annotated[
         int, Meta(ge=0, le=2**31), About("local", "interval between renewals of a replica's session keys; 0: never")

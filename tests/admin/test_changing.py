@@ -92,7 +92,7 @@ def test_only_the_key_that_has_left_is_destroyed(tmp_path):
 
 @pytest.mark.parametrize("leaving", range(4))
 def test_no_group_that_cannot_recover_begins_with_a_replica_that_is_down(leaving):
-    fields = {"settings": FIRST.settings, "outdated_clients": [], "report": SimpleNamespace(dead_links=[])}
+    fields = {"settings": FIRST.settings, "report": SimpleNamespace(dead_links=[])}
     standing = SimpleNamespace(configuration=FIRST, working=KEYS[:3], **fields)
     with nullcontext() if leaving == 3 else pytest.raises(ConfigurationError, match="first repair or remove replica-3"):
         asyncio.run(

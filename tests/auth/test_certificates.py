@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import sys
 from pathlib import Path
 
 import pytest
@@ -86,12 +85,3 @@ def test_what_members_believe_besides_is_seen(tmp_path: Path) -> None:
     path.unlink()
     with pytest.raises(ConfigurationError, match=f"{path} cannot be read"):
         own.refuse_unless_believed(path)
-
-
-def test_without_the_package_it_is_said_what_to_install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(sys.modules, "cryptography.hazmat.primitives.asymmetric.ed25519", None)
-
-    with pytest.raises(ConfigurationError, match=r"pip install 'quorate\[tls\]'"):
-        create_cluster(tmp_path / "cluster", [("127.0.0.1", 7100)], "redis", Settings(transport="tls"))
-
-    assert list(tmp_path.iterdir()) == []

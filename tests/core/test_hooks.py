@@ -41,8 +41,7 @@ def test_a_wrapper_passes_on_every_hook(name):
 
 @pytest.mark.parametrize("name", ["replica", "restore"])
 @pytest.mark.parametrize(
-    "hook",
-    ["only_reads_in", "runs_on_full_disk", "fit_to_disks", "skip_tick", "methods_of", "time_set_back", "reader_added"],
+    "hook", ["only_reads_in", "runs_on_full_disk", "fit_to_disks", "skip_tick", "methods_of", "time_set_back"]
 )
 def test_a_hook_cannot_end_the_process(name, hook):
     service = CounterService()

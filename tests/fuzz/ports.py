@@ -49,11 +49,11 @@ async def _attack(server: Listener, source: Source) -> None:
             case 2:
                 peer.hello(MEMBERS, source.below(6))
         for _ in range(source.below(4)):
-            peer.writer.write(source.piece(64))
+            source.choose([peer.writer.write, peer.send])(source.piece(64))
             await peer.writer.drain()
             await asyncio.sleep(0)
         if source.below(2):
-            peer.writer.write(frame(source.piece(200)))
+            peer.send(frame(source.piece(200)))
     await peer.close()
 
 
@@ -61,7 +61,7 @@ async def _is_served(server: Listener, handler: Recorder) -> None:
     count = len(handler.links)
     peer = await RawPeer.connect(server)
     await peer.shake_hands(MEMBERS, CLIENT)
-    peer.writer.write(frame(b"served?"))
+    peer.send(frame(b"served?"))
     async with asyncio.timeout(5):
         await handler.until(lambda recorder: len(recorder.links) > count and b"served?" in recorder.frames)
     await peer.close()

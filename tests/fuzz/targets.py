@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from fuzz import access, backups, folders, hostile, increments, nfs, ports, proofs, reading, resp
+from fuzz import access, backups, encryption, folders, hostile, increments, nfs, ports, proofs, reading, resp
 
 TARGETS: dict[str, Callable[[bytes], object]] = {
     "codec": reading.codec,
@@ -15,6 +15,8 @@ TARGETS: dict[str, Callable[[bytes], object]] = {
     "framing": reading.framing,
     "links": reading.links,
     "handshake": reading.handshake,
+    "edited-handshake": encryption.edited_handshake,
+    "records": encryption.records,
     "listener": ports.listener,
     "replica": hostile.replica,
     "padded": hostile.padded,

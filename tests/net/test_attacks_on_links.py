@@ -145,7 +145,7 @@ def test_an_oversize_frame_closes_the_link_and_is_counted(
         await handler.opened()
         limit = client_frame_bytes_max_of(members.configuration)
 
-        peer.writer.write((limit + excess).to_bytes(4, "big") + bytes(1000))
+        peer.send((limit + excess).to_bytes(4, "big") + bytes(1000))
         await handler.until(lambda recorder: bool(recorder.reasons))
 
         assert handler.reasons == [
@@ -177,8 +177,8 @@ def test_a_peer_that_does_not_read_costs_a_bounded_queue_and_loses_the_newest(
         assert queued * (8 + len(chunk)) - link.counters.bytes_out <= limits.queue_bytes_max
 
         for number in range(queued):
-            size = int.from_bytes(await peer.reader.readexactly(4), "big")
-            frame = await peer.reader.readexactly(size)
+            size = int.from_bytes(await peer.receive(4), "big")
+            frame = await peer.receive(size)
             assert int.from_bytes(frame[:4], "big") == number, "what was queued arrives whole and in order"
         assert link.send(b"there is room again")
         await stop(listener, peer)
@@ -236,7 +236,7 @@ def test_one_frame_may_always_wait(members: Any, make_recorder: Any, run: Any) -
 
         assert link.send(b"larger than the queue")
         assert not link.send(b"x")
-        assert await peer.reader.readexactly(25) == (21).to_bytes(4, "big") + b"larger than the queue"
+        assert await peer.receive(25) == (21).to_bytes(4, "big") + b"larger than the queue"
         await stop(listener, peer)
 
     run(scenario())
@@ -264,7 +264,7 @@ def test_a_peer_above_its_rate_is_not_read_for_a_while(members: Any, make_record
         handler, transport = make_recorder(), PausableTransport()
         limits = LinkLimits(client_rate=Rate(bytes_per_second=1e6, frames_per_second=1e6, burst_seconds=0.001))
         meter, sizes = Meter(limits.client_rate), FrameBytesMax(1 << 20, 1 << 20)
-        link = StreamLink(Peer(b"k", None, "client"), transport, handler, limits, sizes, lambda *_: None, meter)
+        link = StreamLink(Peer(b"k", None, "client"), transport, handler, limits, sizes, lambda *_: None, meter, None)
         flood = ((4).to_bytes(4, "big") + b"abcd") * 2000
 
         link.data_received(flood)

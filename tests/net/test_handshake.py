@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import re
+from hashlib import sha256
 from typing import Any
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate.net.cipher import derive_keys
 from quorate.net.handshake import (
     HALF_BYTES,
     HELLO_BYTES,
     NO_HALF,
-    NONCE_BYTES,
     PROOF_BYTES,
+    SHARE_BYTES,
     Handshake,
     HandshakeRefused,
     Identity,
@@ -23,6 +27,7 @@ from quorate.net.handshake import (
     Role,
     refusal_bytes,
 )
+from support.net.interception import without_offer
 
 CLIENT, STRANGER = 4, 5
 
@@ -34,7 +39,7 @@ def members(make_members: Any, request: pytest.FixtureRequest) -> Any:
 
 
 def nonce(number: int) -> bytes:
-    return bytes([number]) * NONCE_BYTES
+    return bytes([number]) * SHARE_BYTES
 
 
 def dialer(identity: Identity, expected: bytes | None = None, number: int = 1) -> Handshake:
@@ -271,11 +276,12 @@ def test_a_client_learns_what_a_replicas_session_keys_follow_from(make_members: 
     assert replica.peer.half == NO_HALF
 
 
-def test_nobody_can_exchange_the_half_or_repeat_an_old_proof(make_members: Any) -> None:
+@pytest.mark.parametrize("at", [1, 1 + SHARE_BYTES], ids=["share", "half"])
+def test_nobody_can_exchange_a_key_or_repeat_an_old_proof(make_members: Any, at: int) -> None:
     members = make_members()
     replica, client = listener(members.identity(2)), dialer(members.client)
     proof = replica.feed(client.hello)
-    exchanged = proof[:1] + bytes([7]) * HALF_BYTES + proof[1 + HALF_BYTES :]
+    exchanged = proof[:at] + bytes([7]) * HALF_BYTES + proof[at + HALF_BYTES :]
     later = dialer(members.client, number=3)
 
     assert refusal_of(client, replica.hello + exchanged) is Refusal.PROOF
@@ -287,3 +293,86 @@ def test_members_whose_configurations_have_different_formats_say_so(make_members
 
     assert refusal_of(listener(old.identity(0)), dialer(new.client).hello) is Refusal.VERSION
     assert refusal_of(listener(new.identity(0)), dialer(old.client).hello) is Refusal.VERSION
+
+
+def test_both_sides_derive_a_key_for_each_direction_and_connection(members: Any) -> None:
+    keys = set()
+    for secrets in (1, 2), (3, 2), (1, 4):
+        client, replica = dialer(members.client, number=secrets[0]), listener(members.identity(0), secrets[1])
+        complete(client, replica)
+        assert client.keys == replica.keys[::-1]
+        keys.update(client.keys)
+
+    assert len(keys) == 6
+
+
+def test_the_handshake_follows_its_description(make_members: Any) -> None:
+    """Written anew from the reference, on another library."""
+    members = make_members(state_format=7)
+    client, replica = dialer(members.client), listener(members.identity(0))
+    sent = complete(client, replica)
+
+    secrets = [X25519PrivateKey.from_private_bytes(nonce(number)) for number in (1, 2)]
+    hellos, proofs = client.hello + replica.hello, b""
+    for role, member in enumerate((CLIENT, 0)):
+        key = Ed25519PrivateKey.from_private_bytes(bytes([member + 1]) * 32)
+        share, cluster = secrets[role].public_key().public_bytes_raw(), members.client.domain_digest
+        hello = (
+            b"quorate\x02" + cluster + key.public_key().public_bytes_raw() + b"encrypt!" + sha256(share).digest()[:24]
+        )
+        proof = share + NO_HALF + key.sign(b"quorate link share" + bytes([role]) + hellos + share + NO_HALF)
+        assert sent[role] == hello + b"P" + proof
+        proofs += proof
+    assert client.keys == derive_keys(secrets[0].exchange(secrets[1].public_key()), hellos + proofs)
+
+
+@pytest.mark.parametrize("is_announced", [True, False], ids=["of small order", "not the announced one"])
+def test_a_members_bad_share_is_refused(members: Any, is_announced: bool) -> None:
+    faulty, replica = dialer(members.client), listener(members.identity(0))
+    if is_announced:
+        faulty._share.public = bytes(SHARE_BYTES)
+        faulty.hello = faulty.hello[:-24] + sha256(faulty._share.public).digest()[:24]
+    else:
+        faulty._share = dialer(members.client, number=9)._share
+
+    assert refusal_of(replica, faulty.hello + faulty.feed(replica.hello)) is Refusal.PROOF
+
+
+def test_a_peer_of_0_6_proves_itself_without_a_share(members: Any) -> None:
+    old, replica = dialer(members.client), listener(members.identity(0))
+    old.hello = without_offer(old.hello)
+
+    sent = complete(old, replica)
+
+    assert len(sent[1]) - HELLO_BYTES == {1: 33, 2: 97}[members.configuration.format]
+    assert replica.peer.is_outdated
+    assert replica.keys is None
+
+
+def test_a_peer_of_0_6_is_refused_if_the_format_is_raised_during_its_handshake(members: Any) -> None:
+    old, replica = dialer(members.client), listener(identity := members.identity(0))
+    old.hello = without_offer(old.hello)
+    replica.feed(old.hello)
+    identity.refuses_outdated = True
+
+    assert refusal_of(replica, old.feed(replica.hello)) is Refusal.VERSION
+
+
+def test_a_client_learns_of_format_7_from_f_plus_one_replicas(members: Any) -> None:
+    client, known = members.client, []
+    for replica in map(members.identity, (0, 0, 1)):
+        replica.refuses_outdated = True
+        complete(dialer(client), listener(replica))
+        known.append(client.refuses_outdated)
+
+    assert known == [False, False, True]
+
+
+def test_a_client_cannot_make_a_replica_refuse_others(make_members: Any) -> None:
+    members = make_members(replica_count=1)
+    client, replica = members.identity(1), members.identity(0)
+    client.refuses_outdated = True
+
+    complete(dialer(client), listener(replica))
+
+    assert not replica.refuses_outdated

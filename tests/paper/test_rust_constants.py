@@ -37,6 +37,7 @@ SAME_NAME = {
     "journal/segments": {"storage.segments": "SPARE_SEGMENTS SEGMENTS_KEPT OVERSIZED_CHECKPOINTS"},
     "journal/votes": {"storage.placed_records": "_GROUP_BYTES _ARRAY_BYTES"},
     "lib": {"native": "INTERFACE"},
+    "links/cipher": {"net.cipher": "KEY_BYTES TAG_BYTES PLAIN_BYTES_MAX RECORDS_PER_KEY _REKEY_NONCE"},
     "objects/outcomes": {
         "objects.idempotency": "KEY_LENGTH_MAX KEEP_SECONDS_MAX",
         "objects.outcomes": "OVERHEAD_BYTES _HASH_BYTES _LISTS_PER_RETENTION _OUTCOME _USAGE _LIST",

@@ -119,7 +119,7 @@ def test_everything_that_the_tests_need_is_locked():
     settings = tomllib.loads((ROOT / "pyproject.toml").read_text())
     extras = settings["project"]["optional-dependencies"]
     needed = [*settings["project"]["dependencies"], *settings["build-system"]["requires"]]
-    needed += [one for extra in ("test", "tls", "campaign", "bench") for one in extras[extra]]
+    needed += [one for extra in ("test", "campaign", "bench") for one in extras[extra]]
     lock = (ROOT / "requirements.lock").read_text()
     assert {re.match(r"[\w-]+", one)[0] for one in needed} - set(re.findall(r"^(.+?)==", lock, re.M)) == {"quorate"}
     assert "://" not in lock

@@ -16,6 +16,7 @@ class FakePeer:
     public_key: bytes
     replica_id: int | None
     name: str
+    is_outdated: bool = False
 
 
 @dataclass(eq=False)

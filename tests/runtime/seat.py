@@ -156,7 +156,7 @@ class Seat:
             assert client is not None
             keys = key_pair(200 + client)
             authenticator = ClientAuthenticator(keys, self.configuration)
-            authenticator.learn(0, self.assembly.half)
+            authenticator.learn(0, self.assembly.identity.half)
         here, there = socket.socketpair()
         for end in here, there:
             end.setblocking(False)
@@ -165,7 +165,7 @@ class Seat:
         switchboard, node = self.assembly.switchboard, self.assembly.node
         assert switchboard is not None
         transport: Any = _Transport(here)
-        link = switchboard.admit(peer, transport, node, LinkLimits(), SIZES, lambda link, reason: None)
+        link = switchboard.admit(peer, transport, node, LinkLimits(), SIZES, lambda link, reason: None, None)
         assert link is not None
         node.link_opened(link)
         self._lines.append(Line(link, there, authenticator))

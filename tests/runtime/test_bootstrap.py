@@ -64,7 +64,7 @@ def test_an_inspection_is_for_the_client_that_asked(counter_folder: ClusterFolde
     assembly = Assembly(load_replica(counter_folder.replica(0)))
     key_pair, configuration = load_client(counter_folder.path)
     client = ClientAuthenticator(key_pair, configuration)
-    client.learn(0, assembly.half)
+    client.learn(0, assembly.identity.half)
     link = links.client(client.client_id)
 
     assembly.inspector.answer(link, Inspect(client.client_id, 7))

@@ -108,7 +108,7 @@ up() {
   mkdir -p "$top/share"
   [ -e "$top/base" ] || build_base
   .venv/bin/python -m pip download --quiet --disable-pip-version-check --python-version 3.13 --only-binary :all: \
-    --constraint requirements.lock --dest "$top/share/wheels" dist/quorate-*.whl cryptography pytest
+    --constraint requirements.lock --dest "$top/share/wheels" dist/quorate-*.whl pytest
   ip netns add "$name-hub"
   ip -n "$name-hub" link add switch up type bridge
   for n in "${all[@]}"; do create "$n"; boot_one "$n"; done

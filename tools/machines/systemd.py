@@ -32,7 +32,6 @@ def install() -> None:
     for n in ALL:
         on(n, line(DEPLOY, "/usr/local/bin"))
         write(n, "bank.py", workload.BANK)
-    on(ADMIN, "/opt/quorate/bin/" + line("install", "quorate[tls]"))
     on(ADMIN, "quorate init shop --service bank --host node0 --host node1 --host node2 --host node3")
     for n in REPLICAS:
         on(ADMIN, f"scp -rp shop/replica-{n} node{n}:")

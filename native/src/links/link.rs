@@ -3,8 +3,9 @@
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
 
+use crate::links::cipher::Cipher;
+use crate::links::encryption::Encryption;
 use crate::links::stream::{Input, Output};
-use crate::links::tls::Tls;
 use crate::poller::Poller;
 use crate::wire::Digest;
 
@@ -63,7 +64,8 @@ pub struct Link {
     pub peer: Peer,
     /// None: the link has ended.
     socket: Option<TcpStream>,
-    tls: Option<Tls>,
+    /// None: the peer has release 0.6, and there is no TLS.
+    encryption: Option<Encryption>,
     limits: Limits,
     input: Input,
     output: Output,
@@ -84,11 +86,11 @@ pub struct Link {
 }
 
 impl Link {
-    pub fn new(peer: Peer, socket: TcpStream, tls: Option<Tls>, limits: Limits) -> Self {
+    pub fn new(peer: Peer, socket: TcpStream, encryption: Option<Encryption>, limits: Limits) -> Self {
         Link {
             peer,
             socket: Some(socket),
-            tls,
+            encryption,
             limits,
             input: Input::new(limits.frame_bytes_in_max),
             output: Output::new(limits.queue_bytes_max),
@@ -121,10 +123,22 @@ impl Link {
         self.output.unsent_bytes()
     }
 
-    /// Takes bytes that were read from the socket, and decrypted if there is TLS.
-    pub fn add(&mut self, data: &[u8]) {
+    fn cipher(&self) -> Option<&Cipher> {
+        self.encryption.as_ref().and_then(Encryption::cipher)
+    }
+
+    pub fn records_received(&self) -> u64 {
+        self.cipher().map_or(0, Cipher::records_received)
+    }
+
+    /// Takes the bytes that came together with the end of the handshake. TLS has decrypted them already.
+    pub fn put_back(&mut self, data: &[u8]) -> Result<(), End> {
+        if self.cipher().is_some() {
+            return self.take_in(data).map_err(End::Failed);
+        }
         self.counters.bytes_in += data.len() as u64;
         self.input.add(data);
+        Ok(())
     }
 
     /// Hands over up to `frames_max` frames. The socket is read only if nothing is left of earlier reads, and only until a
@@ -152,7 +166,7 @@ impl Link {
     /// Reads the socket once.
     fn read(&mut self, buffer: &mut [u8]) -> Result<(), End> {
         let Some(socket) = self.socket.as_mut() else { return Ok(()) };
-        if self.tls.as_ref().is_some_and(|tls| tls.is_over) {
+        if self.encryption.as_ref().is_some_and(Encryption::is_over) {
             return Err(End::There);
         }
         match socket.read(buffer) {
@@ -170,23 +184,26 @@ impl Link {
 
     /// Takes bytes as the socket has brought them.
     fn take_in(&mut self, data: &[u8]) -> io::Result<()> {
-        let Some(tls) = &mut self.tls else {
-            self.add(data);
+        let mut add = |plain: &[u8]| {
+            self.counters.bytes_in += plain.len() as u64;
+            self.input.add(plain);
+        };
+        let Some(encryption) = &mut self.encryption else {
+            add(data);
             return Ok(());
         };
-        let plain = tls.open(data)?;
-        self.is_readable |= tls.is_over; // the end is noticed when the frames before it are handed over
-        self.add(&plain);
+        encryption.decrypt(data, add)?;
+        self.is_readable |= encryption.is_over(); // the end is noticed when the frames before it are handed over
         Ok(())
     }
 
     /// The link ends with this error. TLS tells the other side first.
     fn fail(&self, error: io::Error) -> End {
-        End::Failed(self.end_tls().err().unwrap_or(error))
+        End::Failed(self.end_encryption().err().unwrap_or(error))
     }
 
-    fn end_tls(&self) -> io::Result<()> {
-        self.tls.as_ref().zip(self.socket.as_ref()).map_or(Ok(()), |(tls, socket)| tls.end(socket))
+    fn end_encryption(&self) -> io::Result<()> {
+        self.encryption.as_ref().zip(self.socket.as_ref()).map_or(Ok(()), |(encryption, socket)| encryption.end(socket))
     }
 
     /// Returns how many more frames there might have been.
@@ -221,8 +238,8 @@ impl Link {
     pub fn write(&mut self, poller: &Poller, number: u64) -> Result<(), End> {
         let Some(mut socket) = self.socket.as_ref() else { return Ok(()) };
         let frames = self.output.frames;
-        let written = match &mut self.tls {
-            Some(tls) => self.output.write(|data| tls.write(socket, data)),
+        let written = match &mut self.encryption {
+            Some(encryption) => self.output.write(|data| encryption.write(socket, data)),
             None => self.output.write(|data| socket.write(data)),
         };
         self.counters.bytes_out += written.map_err(|error| self.fail(error))? as u64;
@@ -235,7 +252,7 @@ impl Link {
         if !is_rest {
             self.counters.frames_out += frames;
             if self.is_closing {
-                return Err(self.end_tls().map_or_else(End::Failed, |()| End::Here));
+                return Err(self.end_encryption().map_or_else(End::Failed, |()| End::Here));
             }
         }
         Ok(())
@@ -246,7 +263,7 @@ impl Link {
         self.counters.dropped += self.output.frames;
         self.output = Output::new(0);
         self.input = Input::new(0);
-        self.tls = None;
+        self.encryption = None;
         self.socket.take()
     }
 }

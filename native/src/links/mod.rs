@@ -3,7 +3,9 @@
 //! Other compiled code uses a `Switchboard` without Python: `receive`, then `send`, then `flush`. Handshakes, timers and
 //! reasons are Python's.
 
+mod cipher;
 mod directory;
+mod encryption;
 mod link;
 mod meter;
 mod python;
@@ -19,11 +21,11 @@ use std::time::Instant;
 use pyo3::prelude::*;
 
 use crate::links::directory::Directory;
+use crate::links::encryption::Encryption;
 use crate::links::link::{Counters, End, Limits, Link};
 pub use crate::links::link::{Peer, Role};
 use crate::links::meter::Rate;
 use crate::links::routes::BROADCAST_MAX;
-use crate::links::tls::Tls;
 use crate::poller::Poller;
 use crate::wire::{Digest, REPLY};
 
@@ -55,10 +57,17 @@ pub struct Switchboard {
 
 impl Switchboard {
     /// Takes over a connected socket that does not block. Returns the number of its link.
-    fn add(&mut self, peer: Peer, socket: TcpStream, tls: Option<Tls>, limits: Limits, rate: Rate) -> io::Result<u64> {
+    fn add(
+        &mut self,
+        peer: Peer,
+        socket: TcpStream,
+        encryption: Option<Encryption>,
+        limits: Limits,
+        rate: Rate,
+    ) -> io::Result<u64> {
         self.last_number += 1;
         self.poller.add(&socket, self.last_number)?;
-        self.links.insert(self.last_number, Link::new(peer, socket, tls, limits));
+        self.links.insert(self.last_number, Link::new(peer, socket, encryption, limits));
         self.directory.add(peer, self.last_number, rate);
         Ok(self.last_number)
     }
@@ -76,7 +85,7 @@ impl Switchboard {
             }
             let Some(number) = self.line.pop_front() else { break };
             let Some(link) = self.links.get_mut(&number) else { continue };
-            let before = link.counters;
+            let (before, records_before) = (link.counters, link.records_received());
             let mut routes = self.directory.routes.get_mut(&link.peer);
             let result = link.receive(share, &mut self.buffer, |peer, frame| {
                 if let Some(routes) = &mut routes {
@@ -86,7 +95,9 @@ impl Switchboard {
             });
             let frames = link.counters.frames_in - before.frames_in;
             left = left.saturating_sub(frames);
-            let seconds = self.directory.charge(&link.peer, link.counters.bytes_in - before.bytes_in, frames, now);
+            // A record costs about as much as a frame, and a peer may send a large frame in records of one byte.
+            let charged = frames.max(link.records_received() - records_before);
+            let seconds = self.directory.charge(&link.peer, link.counters.bytes_in - before.bytes_in, charged, now);
             if let Some(seconds) = seconds.filter(|_| !link.is_paused) {
                 link.is_paused = true;
                 self.news.push((number, News::Paused(seconds)));

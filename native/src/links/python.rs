@@ -8,12 +8,31 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use crate::framing::FrameTooLarge;
-use crate::links::{Counters, Directory, End, Limits, Link, News, Peer, Rate, Role, Switchboard, Tls, READ_BYTES};
+use crate::links::cipher::{Cipher, Key};
+use crate::links::encryption::{Encryption, Scheme};
+use crate::links::tls::Tls;
+use crate::links::{Counters, Directory, End, Limits, Link, News, Peer, Rate, Role, Switchboard, READ_BYTES};
 use crate::poller::Poller;
 use crate::wire::Digest;
 
 /// A link, for how many seconds it is paused, or why it has ended.
 type Told<'py> = (u64, Option<f64>, Option<Bound<'py, PyAny>>);
+
+/// A `net.cipher.LinkKeys`, or a `net.tls.Records`.
+#[derive(FromPyObject)]
+enum KeysOrTls {
+    Keys(Key, Key),
+    Tls(Py<PyAny>),
+}
+
+impl From<KeysOrTls> for Encryption {
+    fn from(given: KeysOrTls) -> Self {
+        Encryption::new(match given {
+            KeysOrTls::Keys(sending, receiving) => Scheme::Cipher(Box::new(Cipher::new(&sending, &receiving))),
+            KeysOrTls::Tls(records) => Scheme::Tls(Tls::new(records)),
+        })
+    }
+}
 
 #[pymethods]
 impl Switchboard {
@@ -36,7 +55,7 @@ impl Switchboard {
         self.poller.descriptor()
     }
 
-    #[pyo3(signature = (descriptor, replica, key, limits, rate, records = None))]
+    #[pyo3(signature = (descriptor, replica, key, limits, rate, encryption = None))]
     fn admit(
         &mut self,
         descriptor: RawFd,
@@ -44,7 +63,7 @@ impl Switchboard {
         key: Digest,
         limits: (usize, usize, usize),
         rate: (f64, f64, f64),
-        records: Option<Py<PyAny>>,
+        encryption: Option<KeysOrTls>,
     ) -> PyResult<u64> {
         if descriptor < 0 {
             return Err(PyOSError::new_err("the socket is closed"));
@@ -56,14 +75,14 @@ impl Switchboard {
         let limits = Limits { frame_bytes_in_max, frame_bytes_out_max, queue_bytes_max };
         let (bytes_per_second, frames_per_second, burst_seconds) = rate;
         let rate = Rate { bytes_per_second, frames_per_second, burst_seconds };
-        Ok(self.add(peer, socket, records.map(Tls::new), limits, rate)?)
+        Ok(self.add(peer, socket, encryption.map(Encryption::from), limits, rate)?)
     }
 
     /// Takes bytes that Python has read from a link's socket, and decrypted if there is TLS.
     fn put_back(&mut self, link: u64, data: &[u8]) {
-        if let Some(one) = self.links.get_mut(&link) {
-            one.add(data);
-            self.line_up(link);
+        match self.links.get_mut(&link).map(|one| one.put_back(data)) {
+            Some(Err(end)) => self.end(link, end),
+            _ => self.line_up(link),
         }
     }
 
@@ -174,7 +193,7 @@ impl End {
             End::Here | End::There => return Ok(None),
             End::FrameTooLarge(size, limit) => FrameTooLarge::new_err((size, limit)),
             End::Failed(error) => match error.downcast::<PyErr>() {
-                Ok(of_tls) => of_tls,
+                Ok(of_encryption) => of_encryption,
                 Err(error) => {
                     let code = error.raw_os_error();
                     PyOSError::new_err((

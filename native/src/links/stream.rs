@@ -39,14 +39,14 @@ impl Input {
     }
 
     /// The next whole frame. Err: the size of a frame that is too large. What follows on the stream cannot be read.
-    pub fn next(&mut self) -> Result<Option<&[u8]>, usize> {
+    pub fn next(&mut self) -> Result<Option<&mut [u8]>, usize> {
         if self.start == self.data.len() {
             clear(&mut self.data);
             self.start = 0;
         }
         let Some(size) = frame_bytes(&self.data[self.start..], self.frame_bytes_max)? else { return Ok(None) };
         let begin = self.start + PREFIX_BYTES;
-        let frame = self.data.get(begin..begin + size);
+        let frame = self.data.get_mut(begin..begin + size);
         if frame.is_some() {
             self.start = begin + size;
         }
@@ -112,7 +112,7 @@ impl Output {
     }
 }
 
-fn clear(data: &mut Vec<u8>) {
+pub fn clear(data: &mut Vec<u8>) {
     data.clear();
     data.shrink_to(KEPT_BYTES);
 }

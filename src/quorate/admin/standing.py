@@ -126,11 +126,11 @@ class ClusterStatus:
         return [] if change is None else describe(self.configuration, self.settings, change.membership)
 
     @property
-    def outdated_clients(self) -> list[str]:
-        """Names of the clients too old to follow a reconfiguration that are connected to at least f + 1 replicas."""
-        told = (set(answer.outdated_clients) for answer in self._answers)
-        counts = Counter(name for names in told for name in names)
-        return sorted(name for name, count in counts.items() if count > self.report.f)
+    def shut_out_by_upgrade(self) -> list[str]:
+        """A line for each client that state format 7 would shut out, and that f + 1 replicas report as connected."""
+        counts = Counter(name for answer in self._answers for name in set(answer.clients_before_0_7))
+        names = sorted(name for name, count in counts.items() if count > self.report.f)
+        return [f"{name} runs a release before 0.7, and would be shut out: install 0.7 there first" for name in names]
 
     @property
     def approved_version(self) -> str | None:

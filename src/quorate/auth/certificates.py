@@ -1,4 +1,4 @@
-"""Issues TLS certificates from a cluster's own certificate authority. Only issuing needs the `cryptography` package.
+"""Issues TLS certificates from a cluster's own certificate authority.
 
 A certificate does not grant membership: a member authenticates by signing the connection's certificates with its
 Ed25519 key (`net.handshake`). So the names in a certificate are ignored, and it can be replaced at any time by one from
@@ -134,12 +134,8 @@ def public_authority(cluster_id: str) -> Authority:
 
 
 def _private_key(seed: bytes) -> Ed25519PrivateKey:
-    try:
-        from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-    except ImportError:
-        raise ConfigurationError(
-            "making certificates needs the package cryptography: pip install 'quorate[tls]'"
-        ) from None
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
     return Ed25519PrivateKey.from_private_bytes(seed)
 
 

@@ -76,7 +76,7 @@ from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
     show_default=True,
     help="Write to disk before each reply (sync), soon after it (async), or never (memory).",
 )
-@click.option("--tls", is_flag=True, help="Use TLS 1.3 between all members, and create their certificates.")
+@click.option("--tls", is_flag=True, help="Encrypt links with TLS 1.3 instead, and create certificates.")
 @click.option("--encrypt-keys", is_flag=True, help="Encrypt all private keys. Prompts for a passphrase.")
 @passphrase_option
 @click.option("--renew", is_flag=True, help="Erase all data of the stopped cluster in DIRECTORY.")

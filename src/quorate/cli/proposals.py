@@ -231,6 +231,9 @@ async def _approve(options: Options, number: int) -> None:
         if isinstance(operation, PermitVersion):
             for warning in await refuse_unless_staged(client, operation.version, options.timeout / 2):
                 options.ui.warn(warning)
+        if isinstance(operation, RaiseStateFormat):
+            for warning in standing.shut_out_by_upgrade:
+                options.ui.warn(warning)
 
     watcher = Watcher(options, "it is approved: `quorate member list` shows how far it is")
     async with connect(options.directory, options.timeout) as client:

@@ -9,7 +9,7 @@ import click
 
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
-from quorate.admin.standing import in_time
+from quorate.admin.standing import ClusterStatus, in_time
 from quorate.admin.versions import Switched, accept_losses, difference, preview, switch
 from quorate.backup.classes import has_versions
 from quorate.cli.common.directory import (
@@ -24,7 +24,6 @@ from quorate.errors import ConfigurationError, RequestFailed, RequestTimeout
 from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.diagnosis import who_lacks_format
 from quorate.monitor.disks import nearly_full_disks, would_raise_alarm
-from quorate.monitor.health import assess
 from quorate.monitor.survey import ask_all
 from quorate.objects.evolution.plan import Plan
 from quorate.wording import printable
@@ -35,7 +34,9 @@ from quorate.wording import printable
 @click.argument("module", required=False)
 @click.option("--dry-run", is_flag=True, help="Print what the new version of MODULE would change, and change nothing.")
 @click.option("--diff", is_flag=True, help="Like --dry-run, and also print the difference in source.")
-@click.option("--yes", is_flag=True, help="Go on without asking, even if data may be lost or misread.")
+@click.option(
+    "--yes", is_flag=True, help="Go on without asking, even if data may be lost or misread, or clients are shut out."
+)
 @click.option("--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the replicas.")
 @json_option
 @passphrase_option
@@ -53,7 +54,7 @@ def upgrade(
 
     Without MODULE, all replicas switch to the newest state format, which ends a rolling upgrade. First restart the
     replicas with the new version of Quorate, one at a time. There is no downgrade: from then on an older version cannot
-    take part.
+    take part. If clients of an older version are connected, the command names them, and needs a yes or --yes.
 
     Nothing is changed unless every replica answers and has the new version or knows the new format. The switch is also
     refused if the disks are so full that the new format would refuse writes. Where upgrades need several approvals,
@@ -76,7 +77,7 @@ def upgrade(
         return
     if dry_run or diff:
         raise ConfigurationError("--dry-run is for a version of classes: name MODULE")
-    number = asyncio.run(_upgrade(directory, timeout))
+    number = asyncio.run(_upgrade(directory, timeout, Terminal(as_json, yes)))
     if as_json:
         print_json({"state_format": STATE_FORMAT, "sequence_number": number})
     elif number is None:
@@ -136,11 +137,11 @@ def _switch(directory: Path, module: str, timeout: float, as_json: bool, yes: bo
         say(f"version {switched.version} of {module} is already active{outlook}")
 
 
-async def _upgrade(directory: Path, timeout: float) -> int | None:
+async def _upgrade(directory: Path, timeout: float, terminal: Terminal) -> int | None:
     """Switch to the newest state format. Return the sequence number of the switch, or None if it is already in use."""
     async with connect(directory, timeout) as client:
-        answers = await ask_all(client, timeout)
-        report = assess(client.configuration, answers)
+        standing = ClusterStatus(client.configuration, await ask_all(client, timeout))
+        report = standing.report
         if report.state_format == STATE_FORMAT:
             return None
         lacking = list(who_lacks_format(report.replicas, STATE_FORMAT))
@@ -148,6 +149,10 @@ async def _upgrade(directory: Path, timeout: float) -> int | None:
             lacking += ["the new format would refuse writes", *nearly_full_disks(report.replicas)]
         if lacking:
             raise RequestFailed(f"nothing was changed: {'; '.join(lacking)}")
+        if shut_out := standing.shut_out_by_upgrade:
+            for line in shut_out:
+                terminal.warn(line)
+            terminal.confirm("Shut them out?")
         try:
             async with asyncio.timeout(timeout):
                 return await client.access.raise_state_format(STATE_FORMAT)

@@ -19,7 +19,8 @@ from quorate.errors import AuthenticationFailed, ClusterReplaced, PermissionDeni
 from quorate.host.manual import MANUAL
 from quorate.messages.protocol import Inspect
 from quorate.messages.reasons import CERTIFICATE_CODES, Code
-from quorate.net.handshake import FOLLOWS_CHANGES, NO_HALF
+from quorate.net.connection import OUTDATED
+from quorate.net.handshake import CLIENT_HALF, NO_HALF
 from quorate.net.links import Dialer, Identity, Link, LinkHandler, LinkLimits
 from quorate.net.switchboard import Switchboard, switchboard_if_compiled
 from quorate.net.tls import Credentials
@@ -33,6 +34,7 @@ _REMEDIES: Final = {
         "this client's cluster.toml has another format than the replicas': copy it from a replica's folder, all "
         "members have the same"
     ),
+    Code.OUTDATED_PEER: "the cluster has state format 7: install Quorate 0.7 or later at that replica",
     Code.OWN_KEY_REFUSED: (
         "the replicas do not know this client's key, or it was revoked: an administrator lets clients in with "
         "`quorate client add`"
@@ -126,6 +128,7 @@ class Replicas:
         self._on_moved = on_moved
         self._made_of = (key_pair, limits, credentials)
         self._opened = asyncio.Event()
+        self._identity: Identity | None = None
         self._dialers: list[Dialer] = []
         self._closing: list[Dialer] = []
         """The previous configuration's dialers."""
@@ -146,7 +149,9 @@ class Replicas:
         self._forget_keys(*range(configuration.replica_count))
         self._refusing.clear()
         self._enough = quorums_of(configuration.replica_count).quorum
-        identity = Identity(key_pair, configuration, half=FOLLOWS_CHANGES, on_chain=self._hear_of)
+        identity = Identity(key_pair, configuration, half=CLIENT_HALF, on_chain=self._hear_of)
+        identity.refuses_outdated |= self._identity is not None and self._identity.refuses_outdated
+        self._identity = identity
         self._dialers = [
             Dialer(
                 identity,
@@ -265,6 +270,10 @@ class Replicas:
         if link.peer.replica_id is not None:
             with suppress(AuthenticationFailed):  # a faulty replica: its messages will fail authentication
                 self._authenticator.learn(link.peer.replica_id, None if link.peer.half == NO_HALF else link.peer.half)
+        if self._identity is not None and self._identity.refuses_outdated:
+            for dialer in self._dialers:
+                if dialer.link is not None and dialer.link.peer.is_outdated:
+                    dialer.link.abort(OUTDATED)
         self._opened.set()
         self._changed(link)
 

@@ -137,6 +137,11 @@ class Replica:
         """The highest sequence number that is committed and executed."""
         return self._core.last_executed
 
+    @property
+    def state_format(self) -> int:
+        """The format of the replicated state, also if only a tentative batch has raised it."""
+        return self._core.tables.state_format
+
     def parked_requests(self) -> list[bytes]:
         """Digests of the requests that deferred PRE-PREPAREs may be waiting for (SEP-2)."""
         proposals = (self._core.log.slots[number].parked for number in self._core.parked)

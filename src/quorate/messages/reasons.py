@@ -22,6 +22,7 @@ class Code(StrEnum):
     OTHER_CONFIGURATION = auto()
     OTHER_TRANSPORT = auto()
     OTHER_VERSION = auto()
+    OUTDATED_PEER = auto()
     TOO_MANY_CONNECTIONS = auto()
     TOO_MANY_FILES = auto()
     OWN_KEY_REFUSED = auto()

@@ -156,7 +156,8 @@ class Report(Struct, frozen=True, kw_only=True):
     full_clients: list[str] = []
     """Some of the clients that are at their limit of connections."""
     configuration_read_only: bool = False
-    outdated_clients: list[str] = []
+    clients_before_0_7: list[str] = []
+    """The connected clients that state format 7 would shut out."""
     dropped_frames: Natural = 0
     busiest_clients: list[ClientWork] = []
     throttled_messages: Natural | None = None

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
 from quorate.messages.reasons import Code
+from quorate.net.cipher import Cipher, InvalidRecord, LinkKeys
 from quorate.net.framing import PREFIX_BYTES, FrameBuffer, FrameTooLarge
 from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits, Meter
@@ -22,6 +23,8 @@ from quorate.net.tcp_info import round_trip_of, tcp_info_of
 CLOSED_HERE: Final = "closed here"
 CLOSED_THERE: Final = "closed by the other side"
 FRAME_TOO_LARGE: Final = "frame too large"
+INVALID_RECORD: Final = "invalid record"
+OUTDATED: Final = "state format 7 shuts out its release: install 0.7 there"
 _CLOSE_SECONDS: Final = 1.0
 """Time allowed for flushing queued frames when a link is closed."""
 _LARGE_BYTES: Final = 8 << 10
@@ -68,11 +71,11 @@ class LinkCounters:
 class _Outbox:
     """The frames that wait to be written, bounded in bytes."""
 
-    __slots__ = ("_bytes_max", "_counters", "_frames", "_handle", "_loop", "_size", "_transport", "is_paused")
+    __slots__ = ("_bytes_max", "_counters", "_frames", "_handle", "_loop", "_size", "_write", "is_paused")
 
-    def __init__(self, transport: asyncio.Transport, bytes_max: int, counters: LinkCounters) -> None:
+    def __init__(self, write: Callable[[bytes], None], bytes_max: int, counters: LinkCounters) -> None:
         self.is_paused = False
-        self._transport = transport
+        self._write = write
         self._bytes_max = bytes_max
         self._counters = counters
         self._loop = asyncio.get_running_loop()
@@ -90,7 +93,7 @@ class _Outbox:
         if at_once and not self._size and not self.is_paused:
             self._counters.frames_out += 1
             self._counters.bytes_out += size
-            self._transport.write(len(frame).to_bytes(PREFIX_BYTES, "big") + frame)
+            self._write(len(frame).to_bytes(PREFIX_BYTES, "big") + frame)
             return True
         if self._size and self._size + size > self._bytes_max:
             return False
@@ -109,7 +112,7 @@ class _Outbox:
             self._counters.frames_out += len(frames) // 2
             self._counters.bytes_out += self._size
             self._size = 0
-            self._transport.write(b"".join(frames))
+            self._write(b"".join(frames))
 
     def discard(self) -> None:
         """Drop the queued frames after the connection is lost."""
@@ -236,6 +239,8 @@ class Link:
         self.close_summary = "connection lost"
         if isinstance(error, FrameTooLarge):
             self.close_code, self.close_summary = Code.FRAME_TOO_LARGE, FRAME_TOO_LARGE
+        elif isinstance(error, InvalidRecord):
+            self.close_summary = INVALID_RECORD
         return f"{self.close_summary}: {error}"
 
     def _finish(self) -> None:
@@ -263,13 +268,16 @@ class StreamLink(Link, asyncio.Protocol):
         frame_bytes_max: FrameBytesMax,
         on_gone: Callable[[Link, str], None],
         meter: Meter,
+        keys: LinkKeys | None,
     ) -> None:
         super().__init__(peer, handler, on_gone)
+        cipher = self._cipher = None if keys is None else Cipher(keys)
         self._counters = LinkCounters()
         self._transport = transport
         self._frame_bytes_out_max = frame_bytes_max.outgoing
         self._buffer = FrameBuffer(frame_bytes_max.incoming)
-        self._outbox = _Outbox(transport, limits.queue_bytes_max, self._counters)
+        write = transport.write if cipher is None else lambda data: transport.write(cipher.encrypt(data))
+        self._outbox = _Outbox(write, limits.queue_bytes_max, self._counters)
         self._reading = _Reading(transport, meter)
         transport.set_write_buffer_limits(_WRITE_BUFFER_BYTES)
 
@@ -328,14 +336,16 @@ class StreamLink(Link, asyncio.Protocol):
         if self._close_reason is not None:
             return
         try:
-            frames = self._buffer.feed(data)
-        except FrameTooLarge as error:
+            records = [data] if self._cipher is None else self._cipher.decrypt(data)
+            frames = self._buffer.feed(data := b"".join(records))
+        except (FrameTooLarge, InvalidRecord) as error:
             self.abort(self._record_failure(error))
             return
         counters = self._counters
         counters.bytes_in += len(data)
         counters.frames_in += len(frames)
-        self._reading.charge(len(data), len(frames))
+        # A record costs about as much as a frame, and a peer may send a large frame in records of one byte.
+        self._reading.charge(len(data), max(len(frames), len(records)))
         if frames:
             self._handler.frames_received(self, frames)
 

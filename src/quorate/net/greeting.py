@@ -13,9 +13,10 @@ from typing import Final, cast
 from quorate.address import Address
 from quorate.host import system
 from quorate.messages.reasons import Code, Reason
+from quorate.net.cipher import LinkKeys
 from quorate.net.connection import Link
 from quorate.net.handshake import (
-    NONCE_BYTES,
+    SHARE_BYTES,
     Handshake,
     HandshakeRefused,
     Hello,
@@ -54,7 +55,7 @@ class HandshakeProtocol(asyncio.Protocol):
         self._number = identity.number
         self._owes_hello = only_asks
         self._only_asks = only_asks
-        self._handshake = Handshake(identity, role, secrets.token_bytes(NONCE_BYTES), expected_public_key, over_limit)
+        self._handshake = Handshake(identity, role, secrets.token_bytes(SHARE_BYTES), expected_public_key, over_limit)
         self._timeout_seconds = timeout_seconds
         self._on_peer = on_peer
         self._on_refused = on_refused
@@ -68,6 +69,11 @@ class HandshakeProtocol(asyncio.Protocol):
     def hello(self) -> Hello | None:
         """The peer's unverified HELLO, once it has been received."""
         return self._handshake.heard
+
+    @property
+    def keys(self) -> LinkKeys | None:
+        """The keys of the link, once the peer has proved itself. An outdated peer has none."""
+        return self._handshake.keys
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Configure the socket, start the handshake timeout, and send HELLO unless this is a probe."""

@@ -1,32 +1,37 @@
-"""The handshake that opens a link: each side proves that it has the private key of a member of this cluster. Pure.
+"""The handshake that opens a link: each side proves that it has the private key of a member of this cluster, and both
+derive the keys that encrypt the link (`net.cipher`). Pure.
 
-Both sides send a HELLO at once, and a PROOF when they have the other's HELLO:
+It is signed Diffie-Hellman: ISO/IEC 9798-3's exchange, which Canetti and Krawczyk proved secure as SIG-DH
+(docs/reference/network.md). Both sides send a HELLO at once, and a PROOF when they have the other's HELLO:
 
-    HELLO = "quorate" | version | digest of (cluster, incarnation) | public key | 32 random bytes        104 bytes
-    PROOF = "P" | half | signature(role | dialer's HELLO | listener's HELLO | half)                        97 bytes
-    REFUSAL = "R" | a reason's number; also in the place of a HELLO                                          2 bytes
+    HELLO = "quorate" | version | digest of (cluster, incarnation) | public key | offer | digest of share    104 bytes
+    PROOF = "P" | share | half | signature(role | dialer's HELLO | listener's HELLO | share | half)         129 bytes
+    REFUSAL = "R" | a reason's number; also in the place of a HELLO                                           2 bytes
 
-After a change of members the digest keeps its first 16 bytes. The configuration's number and 12 bytes of its digest
-follow. So both sides see which of them knows the later one. That side refuses with MOVED, and sends the size and the
-bytes of the transitions that the other lacks (MEMBER-7). They prove themselves, and are no secret.
+The *share* is an X25519 key that is made for this connection. The HELLO has room only for its digest.
+
+After a change of members the cluster's digest keeps its first 16 bytes. The configuration's number and 12 bytes of its
+digest follow. So both sides see which of them knows the later one. That side refuses with MOVED, and sends the size and
+the bytes of the transitions that the other lacks (MEMBER-7). They prove themselves, and are no secret.
 
 The *half* (public key share) of a replica is new whenever it starts. The present session keys between the replica and
 its clients follow from it (KEY-5). So a client that connects after a recovery believes nothing that was made with the
-old keys. Clients have no half. They send `FOLLOWS_CHANGES`, and those of earlier versions send zeros.
+old keys. Clients have no half, and send `CLIENT_HALF`.
 
 Over TLS the signature also covers the two certificates of the connection, as its side sees them. An attacker in the
 middle with certificates of its own makes both PROOFs wrong, whoever signed these certificates.
 
-A signature covers the role and the fresh random bytes of both sides, and begins with words of its own. So a PROOF
+A signature covers the role and the keys and fresh shares of both sides, and begins with words of its own. So a PROOF
 cannot be reflected, replayed, or taken for the signature of a message. A side signs only for members, so an unknown key
 costs one look-up. Replicas are in the configuration, and clients are in the access table of the replica that they
 connect to. A former replica gets a PROOF too, and then a refusal: it has to know who has its transition (MEMBER-12).
 
-**Version 1** is for clusters whose configuration has format 1, as older versions of Quorate may be among their
-members. Its PROOF is "P" | MAC(own session key to the other; role | both HELLOs), 33 bytes, and names no half.
+**Release 0.6** has 32 random bytes in the place of the offer and the share's digest. Until state format 7, such a peer
+gets a PROOF without a share, and a link without a cipher. In **version 1**, of clusters whose configuration has format
+1, that PROOF is "P" | MAC(own session key to the other; role | both HELLOs). Every kind of PROOF covers both HELLOs,
+so whoever removes an offer on its way makes the handshake fail.
 
-A link only determines whose rate limit incoming data counts against. Every frame on it is authenticated by itself
-(`auth.authenticator`).
+Every frame on a link is also authenticated by itself (`auth.authenticator`), as replicas pass frames on.
 """
 
 from __future__ import annotations
@@ -38,19 +43,28 @@ from hashlib import blake2b, sha256
 from hmac import compare_digest
 from typing import Final, NamedTuple
 
-from quorate.auth.keys import SIGNATURE_BYTES, KeyPair, exchange_form, session_key
+from quorate import features
+from quorate.auth.keys import SIGNATURE_BYTES, Half, KeyPair, exchange_form, session_key
 from quorate.config import ClusterConfiguration
+from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, MalformedMessage, QuorateError
 from quorate.messages.members import CHAIN_BYTES_MAX, decode_members, encode_members
 from quorate.messages.reasons import Code, Reason
+from quorate.net.cipher import LinkKeys, derive_keys
 
 MAGIC: Final = b"quorate"
 VERSION: Final = 2
-NONCE_BYTES: Final = 32
+SHARE_BYTES: Final = 32
+"""Size of an ephemeral X25519 key, private or public."""
+_MAY_ENCRYPT: Final = b"encrypt?"
+_MUST_ENCRYPT: Final = b"encrypt!"
+"""The offer of a member that knows that the cluster has state format 7."""
+_SHARE_DIGEST_BYTES: Final = 24
 _DOMAIN_AT: Final = len(MAGIC) + 1
 _KEY_AT: Final = _DOMAIN_AT + 32
-_NONCE_AT: Final = _KEY_AT + 32
-HELLO_BYTES: Final = _NONCE_AT + NONCE_BYTES
+_OFFER_AT: Final = _KEY_AT + 32
+_SHARE_DIGEST_AT: Final = _OFFER_AT + len(_MAY_ENCRYPT)
+HELLO_BYTES: Final = _SHARE_DIGEST_AT + _SHARE_DIGEST_BYTES
 _PROOF: Final = b"P"
 _REFUSAL: Final = b"R"
 TLS_HANDSHAKE: Final = b"\x16"
@@ -58,12 +72,11 @@ TLS_HANDSHAKE: Final = b"\x16"
 HALF_BYTES: Final = 32
 NO_HALF: Final = bytes(HALF_BYTES)
 """Sent in place of a key share if session keys are derived from the long-term key."""
-FOLLOWS_CHANGES: Final = (1).to_bytes(HALF_BYTES)
-"""Marker sent in place of a key share by clients that can follow reconfigurations."""
-PROOF_BYTES: Final = 1 + HALF_BYTES + SIGNATURE_BYTES
-PROOF_BYTES_1: Final = 1 + 32
-"""Size of a PROOF in version 1."""
-_SIGNED: Final = b"quorate link proof"
+CLIENT_HALF: Final = (1).to_bytes(HALF_BYTES)
+"""Sent by clients in place of a key share. A replica of 0.6 would take `NO_HALF` for a client of 0.2."""
+PROOF_BYTES: Final = 1 + SHARE_BYTES + HALF_BYTES + SIGNATURE_BYTES
+_SIGNED: Final = b"quorate link share"
+_SIGNED_WITHOUT_SHARE: Final = b"quorate link proof"
 REFUSAL_BYTES: Final = 2
 _COMMON_BYTES: Final = 16
 """Length of the prefix of a HELLO's digest that is the same in all configurations."""
@@ -173,6 +186,8 @@ class Peer(NamedTuple):
     name: str
     half: bytes = NO_HALF
     """A replica's key share, from which its session keys with clients are derived."""
+    is_outdated: bool = False
+    """Whether it runs a release before 0.7, whose links only TLS can encrypt."""
 
 
 class Identity:
@@ -198,6 +213,9 @@ class Identity:
         self.on_chain: Final = on_chain
         self.version: Final = version_of(configuration)
         self.half: Final = half
+        self.refuses_outdated = configuration.state_format >= features.ENCRYPTED_LINKS
+        """Whether peers before 0.7 are refused. The owner sets it when it knows that the format was raised."""
+        self._refusing_replicas: set[int] = set()
         self._key_pair = key_pair
         self._peers = _peers_of(configuration)
         self._name_of_client = name_of_client
@@ -233,6 +251,11 @@ class Identity:
         """The replicas that have left, by their keys."""
         keys = (bytes.fromhex(member.public_key) for member in self.configuration.former_replicas())
         return {key: Peer(key, None, "former replica") for key in keys}
+
+    def note_refusing(self, replica_id: int) -> None:
+        """Record that a replica refuses peers before 0.7. Of f + 1 one is correct, so the format was raised."""
+        self._refusing_replicas.add(replica_id)
+        self.refuses_outdated |= len(self._refusing_replicas) >= quorums_of(self.configuration.replica_count).weak
 
     def sign(self, proven: bytes) -> bytes:
         """Sign the handshake transcript for our PROOF."""
@@ -283,15 +306,21 @@ class Handshake:
         self,
         identity: Identity,
         role: Role,
-        nonce: bytes,
+        secret: bytes,
         expected_public_key: bytes | None = None,
         over_limit: OverLimit | None = None,
     ) -> None:
-        if len(nonce) != NONCE_BYTES:
-            raise ValueError(f"the nonce of a handshake has {NONCE_BYTES} bytes, not {len(nonce)}")
+        """*secret* is the private key of our share: 32 fresh random bytes."""
+        if len(secret) != SHARE_BYTES:
+            raise ValueError(f"the secret of a handshake has {SHARE_BYTES} bytes, not {len(secret)}")
         self.peer: Peer | None = None
-        self.hello: Final = MAGIC + bytes([identity.version]) + identity.domain_digest + identity.public_key + nonce
+        self.keys: LinkKeys | None = None
+        """The keys of the link; set together with `peer`, unless that is outdated."""
+        self._share = Half(secret)
+        offer = (_MUST_ENCRYPT if identity.refuses_outdated else _MAY_ENCRYPT) + _digest_of(self._share.public)
+        self.hello: Final = MAGIC + bytes([identity.version]) + identity.domain_digest + identity.public_key + offer
         """Our HELLO, to be sent first."""
+        self._proof = b""
         self.channel = b""
         """The channel binding, equal at both ends. With TLS it must be set before `feed`."""
         self._identity = identity
@@ -324,9 +353,10 @@ class Handshake:
         if self._claimed is None:
             self._claimed = self._accept_key(self.heard.public_key)
             try:
-                answer = _PROOF + self._prove(self._claimed)
+                self._proof = self._prove(self._claimed)
             except AuthenticationFailed:  # the access table may hold 32 bytes that are not a valid key
                 raise HandshakeRefused(Refusal.UNKNOWN_KEY) from None
+            answer = _PROOF + self._proof
         self._await_proof(self._claimed)
         return answer
 
@@ -344,7 +374,7 @@ class Handshake:
             raise HandshakeRefused(Refusal.VERSION)
         if number is None:
             raise HandshakeRefused(Refusal.CLUSTER)
-        heard = self.heard = Hello(hello[_KEY_AT:_NONCE_AT], number)
+        heard = self.heard = Hello(hello[_KEY_AT:_OFFER_AT], number)
         if number < identity.number:
             raise HandshakeRefused(Refusal.MOVED, chain=identity.chain_after(number))
         return heard
@@ -374,10 +404,13 @@ class Handshake:
             raise HandshakeRefused(Refusal.UNKNOWN_KEY)
         if self._expected is not None and public_key != self._expected:
             raise HandshakeRefused(Refusal.OTHER_KEY)
-        self._check_limits(peer)  # before our PROOF, after which the other side reads no refusal
+        self._check_admission(peer)  # before our PROOF, after which the other side reads no refusal
         return peer
 
-    def _check_limits(self, peer: Peer) -> None:
+    def _check_admission(self, peer: Peer) -> None:
+        if self._identity.refuses_outdated and not self._encrypts:
+            detail = f"{peer.name} runs a release before 0.7, which state format 7 shuts out: install 0.7 there"
+            raise HandshakeRefused(Refusal.VERSION, detail=detail, code=Code.OUTDATED_PEER)
         if self._over_limit is not None and (refusal := self._over_limit(peer)) is not None:
             raise HandshakeRefused(refusal, detail=peer.name)
 
@@ -387,7 +420,7 @@ class Handshake:
             raise HandshakeRefused(_refusal_of(self._received[1]), is_theirs=True)
         if kind not in (b"", _PROOF, _REFUSAL):
             raise HandshakeRefused(Refusal.NOT_QUORATE)
-        size = PROOF_BYTES_1 if self._identity.version == 1 else PROOF_BYTES
+        size = len(_PROOF) + len(self._proof)  # both are of one kind
         if kind != _PROOF or len(self._received) < size:
             return
         proof, self._received = self._received[1:size], self._received[size:]
@@ -396,39 +429,71 @@ class Handshake:
         if self._identity.peer(claimed.public_key) is None:  # it has left, or was revoked since its HELLO
             has_left = claimed.public_key in self._identity.former_peers
             raise HandshakeRefused(Refusal.MOVED if has_left else Refusal.UNKNOWN_KEY)
-        self._check_limits(claimed)  # other handshakes may have ended meanwhile
-        self.peer = claimed if self._identity.version == 1 else claimed._replace(half=proof[:HALF_BYTES])
+        self._check_admission(claimed)  # other handshakes may have ended meanwhile, or the format was raised
+        if self._encrypts:
+            self.keys = self._derive_keys(proof)
+        if claimed.replica_id is not None and _offer_in(self._their_hello) == _MUST_ENCRYPT:
+            self._identity.note_refusing(claimed.replica_id)
+        half = NO_HALF if self._proves_by_mac else proof[:-SIGNATURE_BYTES][-HALF_BYTES:]
+        self.peer = claimed._replace(half=half, is_outdated=not self._encrypts)
+
+    @property
+    def _encrypts(self) -> bool:
+        return all(_offer_in(hello) in (_MAY_ENCRYPT, _MUST_ENCRYPT) for hello in (self.hello, self._their_hello))
+
+    @property
+    def _proves_by_mac(self) -> bool:
+        return self._identity.version == 1 and not self._encrypts
 
     def _prove(self, peer: Peer) -> bytes:
         """Our PROOF to *peer*. Raises AuthenticationFailed when no session key can be agreed with its public key."""
-        identity = self._identity
-        if identity.version == 1:
+        if self._proves_by_mac:
             return self._mac_by(self._role, peer)
         exchange_form(peer.public_key)
-        return identity.half + identity.sign(self._signed_by(self._role, identity.half))
+        keys = (self._share.public if self._encrypts else b"") + self._identity.half
+        return keys + self._identity.sign(self._signed_by(self._role, keys))
 
     def _is_proven(self, peer: Peer, proof: bytes) -> bool:
         """Whether the PROOF of *peer* is right."""
         role = Role(1 - self._role)
-        if self._identity.version == 1:
+        if self._proves_by_mac:
             return compare_digest(proof, self._mac_by(role, peer))
-        half, signature = proof[:HALF_BYTES], proof[HALF_BYTES:]
-        return self._identity.is_signed(peer, self._signed_by(role, half), signature)
+        if self._encrypts and _digest_of(proof[:SHARE_BYTES]) != self._their_hello[_SHARE_DIGEST_AT:]:
+            return False
+        keys, signature = proof[:-SIGNATURE_BYTES], proof[-SIGNATURE_BYTES:]
+        return self._identity.is_signed(peer, self._signed_by(role, keys), signature)
 
-    def _signed_by(self, role: Role, half: bytes) -> bytes:
-        return _SIGNED + self._proven_by(role) + half
+    def _derive_keys(self, their_proof: bytes) -> LinkKeys:
+        try:
+            shared_secret = self._share.agree_half(their_proof[:SHARE_BYTES])
+        except AuthenticationFailed:  # a share of small order, which would make the secret public
+            raise HandshakeRefused(Refusal.PROOF) from None
+        proofs = self._dialer_first(self._proof, their_proof)
+        of_dialer, of_listener = derive_keys(shared_secret, self._hellos() + proofs)
+        return LinkKeys(of_dialer, of_listener) if self._role is Role.DIALER else LinkKeys(of_listener, of_dialer)
+
+    def _signed_by(self, role: Role, keys: bytes) -> bytes:
+        return (_SIGNED if self._encrypts else _SIGNED_WITHOUT_SHARE) + bytes([role]) + self._hellos() + keys
 
     def _mac_by(self, role: Role, peer: Peer) -> bytes:
         ours, theirs = self._identity.proof_keys(peer)
         key = ours if role is self._role else theirs
-        return blake2b(self._proven_by(role), key=key, digest_size=32, person=b"quorate link").digest()
+        return blake2b(bytes([role]) + self._hellos(), key=key, digest_size=32, person=b"quorate link").digest()
 
-    def _proven_by(self, role: Role) -> bytes:
-        """Return the transcript that *role* signs: both HELLOs, the dialer's first."""
-        hellos = [self.hello, self._their_hello]
-        if self._role is Role.LISTENER:
-            hellos.reverse()
-        return bytes([role]) + b"".join(hellos) + self.channel
+    def _hellos(self) -> bytes:
+        """Return what both PROOFs cover: both HELLOs, and the channel binding."""
+        return self._dialer_first(self.hello, self._their_hello) + self.channel
+
+    def _dialer_first(self, ours: bytes, theirs: bytes) -> bytes:
+        return ours + theirs if self._role is Role.DIALER else theirs + ours
+
+
+def _offer_in(hello: bytes) -> bytes:
+    return hello[_OFFER_AT:_SHARE_DIGEST_AT]
+
+
+def _digest_of(share: bytes) -> bytes:
+    return sha256(share).digest()[:_SHARE_DIGEST_BYTES]
 
 
 def refusal_bytes(refusal: Refusal) -> bytes:

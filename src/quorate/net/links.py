@@ -1,4 +1,4 @@
-"""Mutually authenticated links over TCP. `listen` accepts peers, and a `Dialer` connects to one.
+"""Encrypted, mutually authenticated links over TCP. `listen` accepts peers, and a `Dialer` connects to one.
 
 Between two replicas the one with the higher id connects. Clients connect to all replicas. What happens is counted by
 reason, for `quorate status`: garbage, unknown keys, floods, and frames that are too large.
@@ -21,6 +21,7 @@ from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.messages.reasons import Code, Reason
 from quorate.net.addresses import addresses_of, host_name
+from quorate.net.cipher import LinkKeys
 from quorate.net.connection import (
     CLOSED_HERE,
     CLOSED_THERE,
@@ -152,15 +153,19 @@ class _Opener:
             return Meter(self.limits.replica_rate)
         return self._meters.setdefault(peer.public_key, Meter(self.limits.client_rate))
 
-    def open(self, peer: Peer, transport: asyncio.Transport, on_gone: Callable[[Link, str], None]) -> Link:
+    def open(
+        self, peer: Peer, keys: LinkKeys | None, transport: asyncio.Transport, on_gone: Callable[[Link, str], None]
+    ) -> Link:
         """Create the link for an authenticated connection, using the native extension if possible."""
+        if self._credentials is not None:
+            keys = None  # TLS encrypts the link already
         incoming = self._from_client if peer.replica_id is None else self._from_replica
         sizes = FrameBytesMax(incoming, self._outgoing)
         if self._switchboard is not None:
-            compiled = self._switchboard.admit(peer, transport, self.handler, self.limits, sizes, on_gone)
+            compiled = self._switchboard.admit(peer, transport, self.handler, self.limits, sizes, on_gone, keys)
             if compiled is not None:
                 return compiled
-        link = StreamLink(peer, transport, self.handler, self.limits, sizes, on_gone, self.meter_of(peer))
+        link = StreamLink(peer, transport, self.handler, self.limits, sizes, on_gone, self.meter_of(peer), keys)
         transport.set_protocol(link)
         return link
 
@@ -284,7 +289,7 @@ class Listener:
 
     def _on_peer(self, greeting: HandshakeProtocol, peer: Peer, transport: asyncio.Transport) -> Link:
         del self._greetings[greeting]
-        link = self._opener.open(peer, transport, self._on_gone)
+        link = self._opener.open(peer, greeting.keys, transport, self._on_gone)
         links = self._links.setdefault(peer.public_key, [])
         if links and peer.replica_id is not None:
             links.pop(0).close(REPLACED)
@@ -502,7 +507,7 @@ class Dialer:
     def _on_peer(self, greeting: HandshakeProtocol, peer: Peer, transport: asyncio.Transport) -> Link:
         self._greeting = None
         self._name.reached[self._port] = self._dialed
-        link = self.link = self._opener.open(peer, transport, self._on_gone)
+        link = self.link = self._opener.open(peer, greeting.keys, transport, self._on_gone)
         _count(self.counters, LINKS_OPENED)
         self._opener.handler.link_opened(link)
         return link

@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from quorate import native
+from quorate.net.cipher import LinkKeys
 from quorate.net.connection import FrameBytesMax, Link, LinkCounters, LinkHandler
 from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits
@@ -52,6 +53,7 @@ class Switchboard:
         limits: LinkLimits,
         sizes: FrameBytesMax,
         on_gone: Callable[[Link, str], None],
+        keys: LinkKeys | None,
     ) -> Link | None:
         """Take over a connection's socket and return its link, or None if it must stay on its asyncio transport."""
         if transport.get_write_buffer_size():  # the handshake is not fully sent yet
@@ -59,10 +61,10 @@ class Switchboard:
             return None
         rate = limits.client_rate if peer.replica_id is None else limits.replica_rate
         bounds = (*sizes, limits.queue_bytes_max)
-        records = transport.get_extra_info(RECORDS)
+        encryption = keys or transport.get_extra_info(RECORDS)
         try:
             descriptor = os.dup(transport.get_extra_info("socket").fileno())
-            number = self.sockets.admit(descriptor, peer.replica_id, peer.public_key, bounds, rate, records)
+            number = self.sockets.admit(descriptor, peer.replica_id, peer.public_key, bounds, rate, encryption)
         except OSError:  # there are too many open files, or the connection is closed already
             self.has_strays = True
             return None

@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from quorate import features
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
 from quorate.compiled_replica import CompiledReplica, replica_for
@@ -26,7 +27,8 @@ from quorate.messages.reads import ADVICE_NONCE, ReadReply
 from quorate.messages.records import RecoveryRecord
 from quorate.messages.report import Disk, Heard
 from quorate.net.alarm import microseconds_now
-from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
+from quorate.net.connection import OUTDATED
+from quorate.net.handshake import HALF_BYTES, NO_HALF, Identity, names_halves
 from quorate.net.links import LinkHandler
 from quorate.net.switchboard import switchboard_if_compiled
 from quorate.net.tls import Credentials
@@ -121,8 +123,8 @@ class Assembly:
         self.has_read_its_state: Final = ended is None
         self.authenticator: Final = authenticator_of(folder.key_pair, configuration)
         greet = self.authenticator.greet_clients
-        self.half: Final = greet(secrets.token_bytes(HALF_BYTES)) if names_halves(configuration) else NO_HALF
-        """KEY-5: this run's random contribution to the keys of its MACs to clients."""
+        half = greet(secrets.token_bytes(HALF_BYTES)) if names_halves(configuration) else NO_HALF  # KEY-5
+        self.identity: Final = Identity(folder.key_pair, configuration, self.name_of_client, half, self.hear_of)
         self.telemetry: Final = Telemetry(folder.replica_id, clock.now, lambda: _standing(self.replica))
         attempts = self.attempts = Executing(folder.path, configuration.incarnation)  # GUARD-4
         calls = attach_call_log(found.service, configuration.service, configuration.settings.window)
@@ -151,6 +153,7 @@ class Assembly:
         self.node: Final = self._node(fittings, refusals)
         self.handler: Final = fittings.handler_of(self)
         self._resume(notes, clock)
+        self._shut_out_outdated_peers()
 
     def _resume(self, notes: RestartNotes, clock: Clock) -> None:
         """Report the call that has ended the previous process, and continue that process's waits."""
@@ -298,7 +301,15 @@ class Assembly:
         )
         node.proofs = self.proofs
         node.answer_step_down = partial(answer_step_down, self.replica, self.authenticator, node)
+        node.when_settled = self._shut_out_outdated_peers
         return node
+
+    def _shut_out_outdated_peers(self) -> None:
+        """From state format 7 on, refuse releases that cannot encrypt their links, and close the links to them."""
+        self.identity.refuses_outdated |= self.replica.state_format >= features.ENCRYPTED_LINKS
+        if self.identity.refuses_outdated:
+            for link in list(self.roster.outdated):
+                link.abort(OUTDATED)
 
     def _advice(self, client: bytes, operations: int) -> bytes:
         return self.authenticator.seal(ReadReply(client, ADVICE_NONCE, operations, (), self.folder.replica_id))

@@ -24,7 +24,7 @@ from quorate.host.manual import MANUAL
 from quorate.messages.report import LOST_VOTES, NORMAL
 from quorate.net.addresses import host_name
 from quorate.net.framing import results_max
-from quorate.net.links import Dialer, Identity, LinkLimits, Listener, Rate, listen
+from quorate.net.links import Dialer, LinkLimits, Listener, Rate, listen
 from quorate.net.tls import Credentials, credentials_of
 from quorate.net.waiting import LOG_SECONDS, wait_for_address
 from quorate.objects.engine.service import ObjectsService
@@ -198,7 +198,7 @@ async def _work(
     """Open the links and run until *end*. If the core ends first, return the next configuration or its `Restart`."""
     moved: asyncio.Future[ClusterConfiguration | Restart] = asyncio.get_running_loop().create_future()
     assembly.driver.when_moved = assembly.driver.when_restarting = moved.set_result
-    identity, listener, dialers = await _connect(assembly)
+    listener, dialers = await _connect(assembly)
     interrupts = Interrupts(assembly.replica.core, assembly.service, assembly.attempts)
     slow_calls = SlowCalls(assembly.service, assembly.telemetry, partial(write_slow_call, assembly.folder.path))
     tasks: list[asyncio.Future[None]] = []
@@ -215,7 +215,7 @@ async def _work(
         fittings.has_started(assembly)
         if assembly.has_read_its_state:
             settle_memory()
-        tasks += map(asyncio.ensure_future, _chores(assembly, identity, end, fittings))
+        tasks += map(asyncio.ensure_future, _chores(assembly, end, fittings))
         await _first_of(end, moved)
         if end.done():
             end.result()  # raises if a component of the replica has failed
@@ -235,9 +235,7 @@ async def _work(
         await _disconnect(listener, dialers, waits=end.done() or not moved.done())
 
 
-def _chores(
-    assembly: Assembly, identity: Identity, end: asyncio.Future[bool], fittings: Fittings
-) -> Iterator[Coroutine[Any, Any, None]]:
+def _chores(assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings) -> Iterator[Coroutine[Any, Any, None]]:
     """Yield the replica's background tasks."""
     yield _recover_in_time(assembly, end, fittings)
     yield assembly.health.watch()
@@ -247,8 +245,8 @@ def _chores(
     yield _log_missing_peers(assembly)
     yield _look_up_members(assembly.folder.configuration)
     yield assembly.space_watch.run(assembly.node)
-    yield probe_unconnected(identity, assembly.folder.replica_id, assembly.roster, assembly.credentials)
-    yield assembly.reachability.probe_newcomers(identity, assembly.credentials, assembly.could_vote)
+    yield probe_unconnected(assembly.identity, assembly.folder.replica_id, assembly.roster, assembly.credentials)
+    yield assembly.reachability.probe_newcomers(assembly.identity, assembly.credentials, assembly.could_vote)
     if assembly.results is not None:
         yield assembly.results.keep_on_disk()
         yield _recover_if_alone(assembly, assembly.results.replay, end, fittings)
@@ -366,10 +364,9 @@ def _link_limits(settings: Settings) -> LinkLimits:
     )
 
 
-async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]]:
+async def _connect(assembly: Assembly) -> tuple[Listener, list[Dialer]]:
     """Listen, and connect to the replicas with lower ids, so that there is one link for each pair."""
-    folder = assembly.folder
-    identity = Identity(folder.key_pair, folder.configuration, assembly.name_of_client, assembly.half, assembly.hear_of)
+    folder, identity = assembly.folder, assembly.identity
     members = folder.configuration.replicas
     limits = _link_limits(folder.configuration.settings)
     credentials = assembly.credentials
@@ -403,7 +400,7 @@ async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]
     ]
     assembly.inspector.watch(listener.counters, dict(enumerate(dialers)))
     assembly.inspector.duplicates = listener.duplicates
-    return identity, listener, dialers
+    return listener, dialers
 
 
 async def _disconnect(listener: Listener, dialers: list[Dialer], waits: bool) -> None:

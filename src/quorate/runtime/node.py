@@ -77,6 +77,8 @@ class Node:
 
     proofs: ProofHandler | None = None
     answer_step_down: Callable[[Link, StepDown], None] | None = None
+    when_settled: Callable[[], None] | None = None
+    """Called after `settle`, before anything that it has produced is sent."""
 
     def __init__(
         self,
@@ -259,6 +261,8 @@ class Node:
         self._tell_of_outside(now, wall)
         effects = self._core.settle(now, wall)
         raise_if_failed()
+        if self.when_settled is not None:
+            self.when_settled()
         self._driver.perform(effects)
         if self.proofs is not None:
             self.proofs.end_turn(now)

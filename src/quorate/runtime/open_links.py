@@ -29,6 +29,8 @@ class Roster:
         """The links of clients that have asked for a backup."""
         self._others: set[Link] = set()
         """The links whose I/O is handled in Python."""
+        self.outdated: set[Link] = set()
+        """The links to peers before release 0.7."""
 
     @property
     def is_compiled(self) -> bool:
@@ -41,6 +43,8 @@ class Roster:
         peer = link.peer
         if not link.is_compiled:
             self._others.add(link)
+        if peer.is_outdated:
+            self.outdated.add(link)
         if peer.replica_id is not None:
             self._replicas[peer.replica_id] = link
         else:
@@ -50,6 +54,7 @@ class Roster:
         """Unregister a closed link."""
         peer = link.peer
         self._others.discard(link)
+        self.outdated.discard(link)
         if peer.replica_id is not None:
             if self._replicas.get(peer.replica_id) is link:
                 del self._replicas[peer.replica_id]

@@ -35,9 +35,8 @@ class Peer(Protocol):
         """The id of the replica; None: it is a client."""
 
     @property
-    def half(self) -> bytes:
-        """A replica's key share, from which its session keys with clients are derived (KEY-5). A client has none, and
-        sets the field only to show that it supports reconfiguration."""
+    def is_outdated(self) -> bool:
+        """Whether the peer runs a release before 0.7, whose links only TLS can encrypt."""
 
     @property
     def name(self) -> str:
@@ -80,6 +79,9 @@ class Link(Protocol):
 
     def close(self, reason: str) -> None:
         """Send what is queued, then close."""
+
+    def abort(self, reason: str) -> None:
+        """Close at once."""
 
 
 class Clock(Protocol):

@@ -27,14 +27,25 @@ class Members(NamedTuple):
 
 
 def members_of(
-    replica_count: int = 4, incarnation: str = "1" * 32, settings: Settings | None = None, format: int = FORMAT
+    replica_count: int = 4,
+    incarnation: str = "1" * 32,
+    settings: Settings | None = None,
+    format: int = FORMAT,
+    state_format: int | None = None,
 ) -> Members:
     keys = [KeyPair(bytes([index + 1]) * 32) for index in range(replica_count + 2)]
     replicas = tuple(Member("127.0.0.1", 1 + index, keys[index].public_key.hex()) for index in range(replica_count))
     clients = (ClientEntry("alice", keys[replica_count].public_key.hex()),)
     settings = settings or Settings()
     configuration = ClusterConfiguration(
-        "0" * 32, incarnation, "counter", replicas, clients, settings, state_format=format, format=format
+        "0" * 32,
+        incarnation,
+        "counter",
+        replicas,
+        clients,
+        settings,
+        state_format=state_format or format,
+        format=format,
     )
     return Members(configuration, keys)
 

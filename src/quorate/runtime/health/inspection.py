@@ -27,7 +27,7 @@ from quorate.messages.batch_report import BatchReport, asks_for_batch, nonce_for
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Refused, Report
-from quorate.net.handshake import NO_HALF, Refusal, names_halves
+from quorate.net.handshake import Refusal
 from quorate.net.links import Dialer
 from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.durability import Found
@@ -206,7 +206,7 @@ class Inspector:
             self._proofs.add_to(told, self._parts.clock.now()),
             client_links=self._parts.roster.client_link_count(),
             full_clients=self._full_clients(),
-            outdated_clients=self._outdated_clients(),
+            clients_before_0_7=self._outdated_clients(),
             busiest_clients=self._busiest_clients(),
             suspended_calls=list(islice(_suspended_calls(self._parts.replica, self._parts.clock.wall()), _NAMES_MAX)),
             throttled_messages=self._throttle.held_messages,
@@ -233,12 +233,7 @@ class Inspector:
         return self._parts.roster.clients_with(limit)[:_NAMES_MAX]
 
     def _outdated_clients(self) -> list[str]:
-        """Return the names of some connected clients that are too old to follow a reconfiguration. After the first
-        reconfiguration such clients cannot connect."""
-        configuration = self._parts.folder.configuration
-        if configuration.number or not names_halves(configuration):
-            return []
-        names = {link.peer.name for link in self._parts.roster.client_links() if link.peer.half == NO_HALF}
+        names = {link.peer.name for link in self._parts.roster.outdated if link.peer.replica_id is None}
         return sorted(names)[:_NAMES_MAX]
 
     def _among_the_others(self, told: Report) -> Report:
