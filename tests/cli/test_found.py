@@ -59,10 +59,27 @@ def test_join_and_the_first_start_refuse_other_code_by_name():
         find(load_replica(Path("replica")))
 
 
-def test_found_warns_of_what_leaves_members_unprotected():
-    assert "set multi_party=true" in run(FOUND)
-    assert "approve anything" in run("found replica --admin a --set multi_party=true --out one.toml")
-    assert "no module absent" in run(f"{FOUND} --service absent --set multi_party=true --out two.toml", 2)
-    assert "does not cover its code" in run(f"{FOUND} --service absent --out two.toml")
+@pytest.mark.parametrize(
+    ("options", "approvals", "is_multi_party"),
+    [
+        ("--admin a", 1, False),
+        ("--admin a --admin a2", 1, False),
+        ("--admin a --admin b", 2, True),
+        ("--admin a --admin a2 --admin b --admin c", 2, True),
+        ("--admin a --admin b --admin c --admin d", 3, True),
+        ("--admin a --admin b --approvals 1", 1, True),
+        ("--admin a --admin b --set multi_party=false", 2, False),
+    ],
+)
+def test_several_organisations_decide_by_majority_unless_told_otherwise(options, approvals, is_multi_party):
+    for line in ("a2 --owner a", "c", "d"):
+        run(f"client prepare {line}")
+    founded = run(f"found replica {options} --json")
+    assert (founded["approvals"], founded["settings"].get("multi_party", False)) == (approvals, is_multi_party)
+
+
+def test_found_refuses_what_leaves_members_unprotected():
+    assert "no module absent" in run(f"{FOUND} --service absent", 2)
+    assert "does not cover its code" in run(f"{FOUND} --service absent --set multi_party=false")
     run("client prepare c --owner a")
     assert "as many organisations" in run("found replica --admin a --admin c --approvals 2 --out three.toml", 2)

@@ -77,10 +77,10 @@ class Members:
         assert process.returncode == code, f"{process.args[-1]}\n{said}"
         return said
 
-    def follow(self, section, before=lambda line: None, without=""):
+    def follow(self, section, before=lambda line: None, without="", options=""):
         """Run the lines of a section, each by those whom its comment names."""
         block = PAGE.partition(f"\n## {section}\n")[2].partition("```console\n")[2].partition("```")[0]
-        said = ""
+        block, said = block.replace("quorate found", f"quorate found {options}".strip()), ""
         for line, who in re.findall(r"^\$ (.*?) +# (.*)$", block.replace(without, ""), re.M):
             before(line)
             names = NAMES if who == "each" else who.split(", ")
@@ -129,6 +129,34 @@ def test_four_users_found_a_cluster_and_replace_a_member_by_three_approvals(memb
     found_and_replace(members)
     assert "NOPERM" in members.run("riga", "quorate invoke shop -- FLUSHALL || true")
     expel_lima(members)
+
+
+@pytest.mark.timeout(300)
+def test_the_commands_of_doctor_end_the_power_of_a_lone_founder(members):
+    def findings():
+        said = members.run("oslo", "quorate doctor admin --json 2>/dev/null || true")
+        [check] = [check for check in json.loads(said)["checks"] if check["name"] == "approvals"]
+        assert check["answer"] != "unknown"
+        return check["findings"]
+
+    members.follow("Founding", options="--approvals 1 --set multi_party=false")
+    members.run("oslo", "until quorate status admin >/dev/null; do sleep 1; done")  # a change needs all links
+    [finding] = findings()
+    assert finding["urgency"] == "now"
+
+    for command in re.findall("`(.*?)`", finding["text"]):
+        members.run("oslo", command.replace("DIR", "admin") + " --timeout 60")
+
+    assert findings() == []
+    assert "NOPERM" in members.run("lima", "quorate invoke admin --timeout 60 -- FLUSHALL || true")
+    members.run("lima", "quorate client revoke admin oslo --timeout 60", code=5)
+
+
+@pytest.mark.timeout(300)
+def test_by_default_no_founder_erases_the_data_or_revokes_another(members):
+    members.follow("Founding", without=" --tls")
+    assert "NOPERM" in members.run("lima", "quorate invoke admin --timeout 60 -- FLUSHALL || true")
+    members.run("lima", "quorate client revoke admin oslo --timeout 60", code=5)
 
 
 def expel_lima(members):

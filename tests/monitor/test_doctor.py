@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import re
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -236,9 +237,41 @@ def test_disaster_recovery_is_suggested_only_without_a_quorum(cluster_folder: Cl
 
 
 @pytest.mark.parametrize(("needed", "questions"), [((3, 3, 3, 1), ["approvals"]), ((3, 1, 1, 1), [])])
-def test_approvals_without_multi_party_are_a_warning(cluster_folder, needed, questions):
+def test_approvals_without_multi_party_are_a_problem(cluster_folder, needed, questions):
     answers = [one | {"approvals_needed": count} for one, count in zip(answers_of(4), needed, strict=True)]
     assert list(denied(cluster_folder, answers)[1]) == questions
+
+
+SET, REQUIRE = "settings DIR multi_party=true", "proposal require DIR 2"
+
+
+@pytest.mark.parametrize(
+    ("owners", "has_dealer", "is_multi_party", "needed", "state_format", "commands"),
+    [
+        (["", ""], True, False, 1, 7, []),
+        (["", "a"], True, False, 1, 7, []),
+        (["a", "a"], False, True, 1, 7, []),
+        (["a", "b", "c"], False, True, 2, 7, []),
+        (["a", "b", "c"], True, False, 1, 7, [SET, REQUIRE]),
+        (["a", "b", "c"], False, True, 1, 7, [REQUIRE]),
+        (["a", "b", "c"], False, False, 2, 7, [SET]),
+        (["", ""], False, False, 1, 4, ["upgrade DIR", SET, REQUIRE]),
+    ],
+)
+def test_an_organisation_that_can_act_alone_is_urgent(
+    cluster_folder, owners, has_dealer, is_multi_party, needed, state_format, commands
+):
+    rows = [AccessRow(Grant(b"%32d" % at, f"admin-{at}", True, owner=owner)) for at, owner in enumerate(owners)]
+    rows += [AccessRow(Grant(b"a" * 32, "gone", True, owner="x"), 5), AccessRow(Grant(b"b" * 32, "tenant", owner="y"))]
+    settings = Settings(durability="sync", multi_party=is_multi_party)
+    configuration = msgspec.structs.replace(cluster_folder.configuration, has_dealer=has_dealer, settings=settings)
+    answers = [one | {"approvals_needed": needed, "state_format": state_format} for one in answers_of(4)]
+
+    checks = examine(evidence_of(cluster_folder, answers)._replace(configuration=configuration, clients=rows))
+
+    [findings] = [check.findings for check in checks if check.name == "approvals"]
+    assert [one.urgency for one in findings] == ["now"] * bool(commands)
+    assert [command for one in findings for command in re.findall("`quorate (.*?)`", one.text)] == commands
 
 
 @pytest.mark.parametrize(
@@ -262,4 +295,4 @@ def test_keys_of_an_organisation_without_an_administrator_are_named(
 
 def test_organisations_are_unknown_without_the_access_table(cluster_folder):
     checks = examine(evidence_of(cluster_folder, answers_of(4))._replace(clients=None))
-    assert {check.name for check in checks if check.answer == "unknown"} == {"restore", "organisations"}
+    assert {check.name for check in checks if check.answer == "unknown"} == {"restore", "approvals", "organisations"}

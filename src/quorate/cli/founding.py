@@ -50,8 +50,7 @@ from quorate.folders.folder import (
 )
 from quorate.folders.member_folders import enter
 from quorate.host.own_command import own_name
-from quorate.messages.approvals import APPROVALS_MAX
-from quorate.monitor.diagnosis import weak_governance
+from quorate.messages.approvals import APPROVALS_MAX, majority_of
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
@@ -70,9 +69,7 @@ _path = click.Path(path_type=Path)
 @click.option(
     "--approvals",
     type=click.IntRange(1, APPROVALS_MAX),
-    default=1,
-    show_default=True,
-    help="Number of administrators who must approve a change.",
+    help="Number of organisations that must approve a change.  [default: a majority]",
 )
 @click.option("--out", default=CLUSTER_FILE, show_default=True, type=_path, help="The output file.")
 @click.option(
@@ -89,7 +86,7 @@ _path = click.Path(path_type=Path)
 def found(
     replicas: tuple[str, ...],
     admins: tuple[Path, ...],
-    approvals: int,
+    approvals: int | None,
     out: Path,
     service: str | None,
     tls: bool,
@@ -103,12 +100,15 @@ def found(
     administrators' client.toml files. The same files and options give the same fingerprint. All members compare the
     fingerprint, and run `quorate join`.
 
+    Each administrator is an organisation, unless several have one --owner. With several organisations, a majority must
+    approve each change, and multi_party is on. --approvals and --set multi_party=false choose other rules.
+
     With --backup it starts disaster recovery for a cluster that has lost its quorum or its administrators. A replica
     that stays can be given by its name. Service and settings are the old ones, and administrators that are not named
     are revoked.
 
     \b
-    Example:  quorate found oslo.toml riga.toml bern.toml lima.toml --admin a.toml --admin b.toml --approvals 2
+    Example:  quorate found oslo.toml riga.toml bern.toml lima.toml --admin a.toml --admin b.toml
 
     Exit codes: 0 written; 1 the backup is damaged or not vouched for; 2 a file or an option is wrong, or --out exists.
     """
@@ -116,10 +116,12 @@ def found(
         raise ConfigurationError(f"{out} exists: name another file with --out")
     origin = refounding.Origin(**source)
     old = _old_cluster(origin, service)
-    settings = new_settings() if old is None else old.settings
+    members, clients = [_member(one, old) for one in replicas], list(map(load_client_file, admins))
+    organisations = len({one.owner or one.name for one in clients})
+    approvals = approvals or majority_of(organisations)
+    settings = new_settings(multi_party=organisations > 1) if old is None else old.settings
     refuse_extremes(settings, wanted := dict(map(parse_setting, changes)), len(replicas))
     settings = replace(settings, **wanted | ({"transport": "tls"} if tls else {}))
-    members, clients = [_member(one, old) for one in replicas], list(map(load_client_file, admins))
     service = service or (DEFAULT_SERVICE if old is None else old.service)
     if old is None:
         clients = [replace(one, owner=one.owner or one.name) for one in clients]
@@ -132,8 +134,6 @@ def found(
             configuration = refounding.begin_with_backup(configuration, origin, out, Terminal(as_json))
     with writing(out):
         write_new(out, render_configuration(configuration), 0o644)
-    for warning in weak_governance(settings, needs_approvals=approvals > 1):
-        Terminal().warn(warning)
     show(configuration, as_json)
     if not as_json:
         step = f"join FOLDER {out}" if old is None else f"endorse FOLDER {out} --backup FILE"

@@ -50,3 +50,8 @@ def subject_of_membership(encoded: bytes) -> str:
     """Return a configuration's label in the audit log: its number and digest prefix. The chain of configurations has
     the details."""
     return f"configuration {decode_members(encoded, Membership).number} {sha256(encoded).hexdigest()[:DIGITS]}"
+
+
+def majority_of(organisations: int) -> int:
+    """Return the number of approvals that a cluster of so many organisations requires by default."""
+    return min(organisations // 2 + 1, APPROVALS_MAX)

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from statistics import median_low
 from typing import Any, Final, NamedTuple
 
-from quorate.config import SETTING_CLASSES, Settings
+from quorate.config import SETTING_CLASSES
 from quorate.core.agreed_time import AHEAD_MAX
 from quorate.core.quorum import Quorums
 from quorate.host.manual import MANUAL
@@ -152,20 +152,6 @@ def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator
                 f"the classes have version {version} at {name_replicas(group)}, but {usual} at {name_replicas(most)}, "
                 f"at sequence number {number}, so their results may differ: {remedy}",
             )
-
-
-def weak_governance(settings: Settings, *, needs_approvals: bool) -> Iterator[str]:
-    """Warn if only one of approvals and `multi_party` is in force, since each is easy to bypass without the other."""
-    if needs_approvals and not settings.multi_party:
-        yield (
-            "changes need several approvals, but one member can still delete all data and revoke the others' clients: "
-            "set multi_party=true, with `quorate found --set` or `quorate settings`"
-        )
-    if settings.multi_party and not needs_approvals:
-        yield (
-            "multi_party is on, but one administrator can approve anything: require more approvals, with "
-            "`quorate found --approvals` or `quorate proposal require`"
-        )
 
 
 def differing_settings(replicas: Sequence[Replica]) -> Iterator[tuple[str, str]]:

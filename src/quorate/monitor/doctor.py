@@ -12,6 +12,7 @@ from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.host.manual import MANUAL
 from quorate.messages.access import AccessRow, active_grants
+from quorate.messages.approvals import majority_of
 from quorate.messages.reasons import Code
 from quorate.messages.report import NORMAL
 from quorate.monitor import diagnosis, disks, placement, suspects
@@ -274,7 +275,25 @@ def _governance(case: _Case) -> Trial:
     told = [one.approvals_needed or configuration.approvals for one in answers if isinstance(one, Answer)]
     if (needed := next((one for one in told if told.count(one) >= case.quorums.weak), None)) is None:
         return Trial(False, [])
-    return Trial(True, _all("soon", diagnosis.weak_governance(configuration.settings, needs_approvals=needed > 1)))
+    is_multi_party = configuration.settings.multi_party
+    if needed == 1 and case.evidence.clients is None:
+        return Trial(False, [])
+    grants = [row.grant for row in case.evidence.clients or () if row.grant.is_administrator and not row.revoked_at]
+    # Whoever ran `quorate init` may have given out several keys without an organisation.
+    has_one_owner = configuration.has_dealer and not is_multi_party
+    organisations = len({grant.owner or grant.public_key for grant in grants if grant.owner or not has_one_owner})
+    commands = [] if is_multi_party else ["settings DIR multi_party=true"]
+    commands += [f"proposal require DIR {majority_of(organisations)}"] if needed == 1 else []
+    if not commands or max(organisations, needed) == 1:
+        return Trial(True, [])
+    if (case.report.state_format or features.ORGANISATIONS) < features.ORGANISATIONS:
+        commands.insert(0, "upgrade DIR")
+    text = (
+        "one organisation alone can erase the data and revoke keys of the others: with an administrator's folder, run "
+        + ", then ".join(f"`quorate {command}`" for command in commands)
+        + f"; see {MANUAL}/reference/permissions.md#turning-multi_party-on-later"
+    )
+    return Trial(True, [Finding("now", text)])
 
 
 def _organisations(case: _Case) -> Trial:
@@ -352,7 +371,7 @@ QUESTIONS: Final[dict[str, tuple[str, Callable[[_Case], Trial]]]] = {
     "disks": ("Are the disks quick, and is there room?", _disks),
     "clocks": ("Do the clocks agree?", _clocks),
     "versions": ("Are settings and versions the same everywhere?", _sameness),
-    "approvals": ("Are approvals and multi_party used together, if at all?", _governance),
+    "approvals": ("Is no organisation able to act alone against the others?", _governance),
     "organisations": ("Are the keys of former organisations revoked?", _organisations),
     "certificates": ("Are certificates accepted, and do they last another month?", _certificates),
     "refusals": ("Do the replicas accept each other's messages?", _refusals),
