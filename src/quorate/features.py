@@ -118,3 +118,6 @@ REDIS_7_4: Final = 6  # fields of hashes expire; the commands whose rows name th
 
 # Format 7
 ENCRYPTED_LINKS: Final = 7  # members refuse the releases that cannot encrypt a link
+HIDDEN_FIELDS: Final = 7  # in new versions of classes, watches leave out the fields that begin with `_`
+GUARDED_DELETION: Final = 7  # in new versions of classes that name their caller, writers need a class's consent
+READERS_WITHOUT_SCRIPTS: Final = 7  # Redis denies scripts to each new read-only key

@@ -41,7 +41,8 @@ def test_a_wrapper_passes_on_every_hook(name):
 
 @pytest.mark.parametrize("name", ["replica", "restore"])
 @pytest.mark.parametrize(
-    "hook", ["only_reads_in", "runs_on_full_disk", "fit_to_disks", "skip_tick", "methods_of", "time_set_back"]
+    "hook",
+    ["only_reads_in", "runs_on_full_disk", "fit_to_disks", "skip_tick", "methods_of", "time_set_back", "reader_added"],
 )
 def test_a_hook_cannot_end_the_process(name, hook):
     service = CounterService()

@@ -45,13 +45,13 @@ KEYS = {name: pair.public_key for name, pair in PAIRS.items()}
 
 
 class Consortium(Group):
-    def __init__(self, rules, service):
+    def __init__(self, rules, service, **changes):
         super().__init__(settings=Settings(multi_party=True, checkpoint_interval=16, digest_replies=False))
         clients = tuple(
             ClientEntry(name, KEYS[name].hex(), name in ADMINISTRATORS, owner=owner, auditor=name == "auditor")
             for name, owner in OWNERS.items()
         )
-        self.configuration = replace(self.configuration, clients=clients, approvals=3)
+        self.configuration = replace(self.configuration, clients=clients, approvals=3, **changes)
         self.authenticators = [
             type(one)(at, key_pair(at + 1), self.configuration) for at, one in enumerate(self.authenticators)
         ]
@@ -243,6 +243,21 @@ def test_redis_erases_once_for_each_permit_that_its_refusal_names(rules):
     assert group.send("oslo-app", commands(b"DBSIZE")) == b":0\r\n"
     own = msgspec.msgpack.encode(script_access.EraseAccess(KEYS["lima-app"], True))
     assert script_access.decode_denied(group.send("lima", own)) == [KEYS["lima-app"]]
+
+
+@BOTH_RULES
+@pytest.mark.parametrize(("state_format", "is_skipping"), [(6, False), (7, False), (7, True)])
+def test_access_13_a_new_reader_begins_without_scripts(rules, state_format, is_skipping, monkeypatch):
+    group, reader = Consortium(rules, RedisService, state_format=state_format), key_pair(250).public_key
+    group.stopped = {3}
+    with monkeypatch.context() as patched:
+        if is_skipping:
+            patched.setattr(type(group.core(0).guard), "is_skipping", property(lambda _: True, lambda *_: None), False)
+        group.approve(op.AddClient(op.Grant(reader, "reports", is_read_only=True, owner="tenant")))
+    group.approve(op.AddClient(op.Grant(key_pair(251).public_key, "writer", owner="tenant")))
+    group.depend_on_laggard()
+    listed = group.send("oslo", msgspec.msgpack.encode(script_access.ScriptAccess(None, False)))
+    assert script_access.decode_denied(listed) == ([reader] if state_format == 7 else [])
 
 
 @BOTH_RULES

@@ -35,7 +35,7 @@ def _options(what: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
                 "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the answers."
             ),
             click.option("--json", "as_json", is_flag=True, help="Print JSON."),
-            click.option("--allow", metavar="CLIENT", multiple=True, help="Allow them again for this client."),
+            click.option("--allow", metavar="CLIENT", multiple=True, help="Allow them for this client."),
             click.option("--deny", metavar="CLIENT", multiple=True, help=f"This client may no longer run {what}."),
             directory_argument,
         ):
@@ -50,7 +50,8 @@ def _options(what: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
 def scripts(**options: Any) -> None:
     """Deny or allow Lua scripts for a client. Lists who may run them.
 
-    DIRECTORY is the folder of an administrator, or a whole cluster's folder. A new client may run scripts.
+    DIRECTORY is the folder of an administrator, or a whole cluster's folder. A new client may run scripts, unless it
+    was added with --read-only or --auditor.
 
     \b
     Example:  quorate redis scripts quorate-data --deny reports

@@ -75,6 +75,8 @@ class Hooks:
     suspended from them (STUCK-9). If there are none, it is suspended from all reads or all writes."""
     time_set_back: Callable[[int], None] | None
     """Move stored deadlines after the agreed time was set back by this many microseconds (TIME-4)."""
+    reader_added: Callable[[bytes], None] | None
+    """Restrict a read-only key that was just added (ACCESS-13)."""
     state_was_repaired: Callable[[], None] | None
     """Recompute all that is derived from the state. It follows an `install` that has repaired a damaged state."""
 

@@ -92,6 +92,10 @@ class AccessTable:
         """The keys of the administrators that are not revoked."""
         return {key for key, row in self._rows.items() if row.grant.is_administrator and not row.revoked_at}
 
+    def readers(self) -> set[bytes]:
+        """The read-only keys, including those of auditors and revoked ones."""
+        return {key for key, row in self._rows.items() if row.grant.is_read_only}
+
     def revoked(self) -> set[bytes]:
         """The keys that were revoked."""
         return {client for client, row in self._rows.items() if row.revoked_at}

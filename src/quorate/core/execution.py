@@ -330,10 +330,11 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
         is_new = core.tables.members.note_ready(request, sequence_number, core.tables.time)
         return Execution(request, Verdict(is_new, Outcome.DENIED, ()))  # a newcomer gets no reply
     if request.session == 0 and request.operations:
-        time = core.tables.time
+        time, readers = core.tables.time, core.tables.access.readers()
         verdict, revoked = core.tables.change_access(request, sequence_number, core.settings.reply_bytes_max)
         if core.tables.time < time:
             guard.call_hook(core, "time_set_back", core.hooks.time_set_back, time - core.tables.time)  # TIME-4
+        restrict_readers(core, core.tables.access.readers() - readers)
         if verdict.is_new and verdict.outcome == Outcome.EXECUTED:
             core.awaits.invalidate()  # answers depend on permissions, the state format and the time offset
         return Execution(request, verdict, tuple(revoked))
@@ -349,6 +350,13 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
         core.meter.charge(request.client, REQUEST, request.session, len(results), began)
         verdict = Verdict(True, outcome, results)
     return Execution(request, verdict)
+
+
+def restrict_readers(core: Core, added: set[bytes]) -> None:
+    """ACCESS-13: tell the service of new read-only keys. A skipped batch adds keys too, so it must not omit this."""
+    if core.tables.state_format >= features.READERS_WITHOUT_SCRIPTS:
+        for key in sorted(added):
+            guard.call_hook(core, "reader_added", core.hooks.reader_added, key, may_skip=False)
 
 
 def record_disk_report(core: Core, request: Request, report: DiskReport, sequence_number: int) -> Execution:

@@ -371,11 +371,13 @@ def next_deadline(core: Core) -> int | None:
         return None
 
 
-def call_hook(core: Core, name: str, hook: Callable[[_Argument], object] | None, argument: _Argument) -> object:
+def call_hook(
+    core: Core, name: str, hook: Callable[[_Argument], object] | None, argument: _Argument, *, may_skip: bool = True
+) -> object:
     """GUARD-1: call an optional service method and return its result. Return None if the method is missing or raises,
     or if the batch is being skipped."""
     try:
-        return None if hook is None or core.guard.is_skipping else hook(argument)
+        return None if hook is None or (may_skip and core.guard.is_skipping) else hook(argument)
     except Exception as error:  # noqa: BLE001 - GUARD-1
         raise_own_trouble(error)
         core.refuse("SERVICE", f"raised {type(error).__name__}", name)

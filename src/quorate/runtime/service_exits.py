@@ -69,6 +69,7 @@ class WithoutExits(ServiceWrapper):
             skip_tick=hooks.skip_tick and guard("tick", hooks.skip_tick),
             methods_of=hooks.methods_of and guard("methods_of", hooks.methods_of),
             time_set_back=hooks.time_set_back and guard("time_set_back", hooks.time_set_back),
+            reader_added=hooks.reader_added and guard("reader_added", hooks.reader_added),
             state_was_repaired=hooks.state_was_repaired and guard("install", hooks.state_was_repaired),
         )
 

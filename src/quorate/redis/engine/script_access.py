@@ -7,16 +7,22 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
+from quorate import features
 from quorate.contract.authority import Authority, how_to_permit
 from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
 from quorate.messages.access import CLIENTS_MAX
+from quorate.messages.approvals import DIGITS
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.journal import Journal
 from quorate.redis.engine.operation import no_operation
 from quorate.state import Table
 
 DENIED: Final = "NOPERM this client may not run scripts or functions: an administrator has denied them"
+NOT_ALLOWED: Final = (
+    "NOPERM this client may not run scripts or functions: an administrator can allow them with "
+    "`quorate redis scripts DIRECTORY --allow {}`"
+)
 ERASING_DENIED: Final = "NOPERM this client may not run {}: an administrator has denied them"
 _TAG: Final = "script access"
 _ERASE_TAG: Final = "erase access"
@@ -59,10 +65,15 @@ class DeniedClients:
         self._journal = journal
         self.authority: Final = Authority()
 
-    def check(self, client: bytes) -> None:
+    def deny(self, client: bytes) -> None:
+        """Deny scripts to a client."""
+        self._table.put(_KEYS[ScriptAccess] + client, 1)
+
+    def check(self, client: bytes, state_format: int) -> None:
         """Raise CommandError if the client may not run scripts."""
         if self._table.get(_KEYS[ScriptAccess] + client):
-            raise CommandError(DENIED)
+            has_remedy = state_format >= features.READERS_WITHOUT_SCRIPTS
+            raise CommandError(NOT_ALLOWED.format(client.hex()[:DIGITS]) if has_remedy else DENIED)
 
     def check_erasing(self, client: bytes, what: str = "commands that empty a database") -> None:
         """Raise CommandError if the client is denied the commands that can empty a database."""

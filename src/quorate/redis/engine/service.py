@@ -248,6 +248,10 @@ class RedisService:
         """Adjust for a clock reset: keys keep their TTL, and pending stream entries their idle time."""
         self._keyspace.time_set_back(microseconds)
 
+    def reader_added(self, client: bytes) -> None:
+        """Deny scripts to a new read-only key: a script that only reads can still hold up all replicas."""
+        self._keyspace.denied_scripts.deny(client)
+
     def forget_clients(self) -> None:
         """Keep no elements for blocked clients. Locks are ordinary keys to Redis, so they stay."""
         self._keyspace.lines.clear()

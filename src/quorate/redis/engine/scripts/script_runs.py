@@ -53,7 +53,7 @@ def check_script(call: Call, script: Script) -> bytes:
     """Compile a script. Return the error reply, or empty bytes if it is valid."""
     if not call.is_counted:
         return _run_old(call, False, lambda lua: lua.check(script.source))
-    call.keyspace.denied_scripts.check(call.client)
+    call.keyspace.denied_scripts.check(call.client, call.keyspace.clock.state_format)
     sandbox = call.interpreter.sandbox(call.keyspace.clock.state_format)
     return sandbox.compile(script.source, script.digest, False, call.work)[1]
 
@@ -71,7 +71,7 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
         if function is None:
             return _run_old(call, may_write, lambda lua: lua.evaluate(source, digest, *given, protocol))
         return _run_old(call, may_write, lambda lua: lua.call(source, function, *given, protocol))
-    call.keyspace.denied_scripts.check(call.client)
+    call.keyspace.denied_scripts.check(call.client, call.keyspace.clock.state_format)
     sandbox = call.interpreter.sandbox(call.keyspace.clock.state_format)
     bytecode, problem = sandbox.compile(source, digest, function is not None, work)
     if problem:
