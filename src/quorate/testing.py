@@ -20,6 +20,7 @@ from contextlib import contextmanager
 from copy import copy
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
+from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, Generic, Self, TypeVar, get_origin, overload
 from warnings import warn
@@ -72,6 +73,8 @@ _START: Final = datetime(2030, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 _STOPS_MAX: Final = 1_000_000
 """Maximum number of timer deadlines processed per clock advance, since timers that set timers could run for ever."""
+_ADMINISTRATOR: Final = sha256(b"").digest()
+"""The key of a `LocalCluster` itself. Those of its named clients are ordinary ones."""
 _REPLAYED_MAX: Final = 2000
 """Maximum number of operations and ticks that `find_nondeterminism` replays."""
 _SECOND: Final = 1_000_000
@@ -110,7 +113,9 @@ class _Service(ObjectsService):
         self._classes = classes
         for problem in unsupported_annotations({kind.full_name: kind for kind in found}):
             warn(problem, stacklevel=1)
-        self.active.replace_classes(kinds_in({str(number): cls for number, cls in enumerate(classes)}))
+        kinds = kinds_in({str(number): cls for number, cls in enumerate(classes)})
+        files = {kind.names.get("__file__") or "" for kind in kinds.values() if not kind.is_built_in}
+        self.active.replace_classes(kinds, [Path(file).read_bytes() for file in files if Path(file).is_file()])
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         answer = LocalAnswer(super()._raised(error, index, has_types, state_format))
@@ -200,7 +205,8 @@ class _Replica:
             event.set()
         self.sequence_number += 1
         seed = sha256(b"%d %d" % (self._seed, self.sequence_number)).digest()
-        return Context(client, self.time, seed, self.sequence_number, state_format=self.state_format)
+        context = Context(client, self.time, seed, self.sequence_number, state_format=self.state_format)
+        return context._replace(is_administrator=client == _ADMINISTRATOR)
 
     def monotonic(self) -> float:
         """The clock in seconds."""
@@ -277,7 +283,7 @@ class LocalCluster(Client):
         self.clock: Final = _Replica((now - _BEGINNING) // _MICROSECOND, seed, Settings(**settings or {}))
         """The simulated clock for blocking calls."""
         _accept_frozen_times()
-        self._key = sha256(b"").digest()
+        self._key = _ADMINISTRATOR
         self._is_closed = False
         for source in served:
             self.clock.service.learn(source)

@@ -154,7 +154,7 @@ def test_the_commands_of_doctor_end_the_power_of_a_lone_founder(members):
 
 @pytest.mark.timeout(300)
 def test_by_default_no_founder_erases_the_data_or_revokes_another(members):
-    members.follow("Founding", without=" --tls")
+    members.follow("Founding")
     assert "NOPERM" in members.run("lima", "quorate invoke admin --timeout 60 -- FLUSHALL || true")
     members.run("lima", "quorate client revoke admin oslo --timeout 60", code=5)
 

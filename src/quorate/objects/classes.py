@@ -574,6 +574,8 @@ class _EveryObject:
 NAMES: Final = "*names"
 DELETE: Final = "*delete"
 FIELDS: Final = "*fields"
+HIDDEN: Final = "*hidden"
+"""In the result of `FIELDS`: the names of the fields that were left out."""
 VERSION: Final = "*version"
 SWITCH: Final = "*switch"
 EVERY: Final = {name: Method(_EveryObject, name, getattr(_EveryObject, name[1:])) for name in (NAMES, DELETE, FIELDS)}

@@ -81,20 +81,21 @@ def assign(instance: Any, name: str, value: Any) -> None:
 def unreadable(cls: type, name: str, reason: str) -> Iterator[None]:
     """Within the block, reading *name* on an instance that has not set it raises TypeError with *reason*."""
     member, is_inherited = inspect.getattr_static(cls, name), name not in vars(cls)
-    setattr(cls, name, _Unreadable(reason, getattr(cls, name)))
+    setattr(cls, name, Unreadable(TypeError, reason, getattr(cls, name)))
     try:
         yield
     finally:
         delattr(cls, name) if is_inherited else setattr(cls, name, member)
 
 
-class _Unreadable(NamedTuple):
-    """A non-data descriptor that raises when an instance lacks the attribute."""
+class Unreadable(NamedTuple):
+    """A non-data descriptor that raises when an instance lacks the attribute. The class still shows its *default*."""
 
+    error: type[Exception]
     reason: str
     default: Any
 
     def __get__(self, instance: object, cls: type) -> Any:
         if instance is None:
             return self.default
-        raise TypeError(self.reason)
+        raise self.error(self.reason)

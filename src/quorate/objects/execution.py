@@ -21,9 +21,10 @@ from quorate.contract.authority import Authority
 from quorate.contract.hooks import Positions
 from quorate.core.ports import Context
 from quorate.objects import calls, timers
+from quorate.objects.access import refuse_unless_open, why_not_deletable
 from quorate.objects.arguments import read_arguments
 from quorate.objects.calls import JSON_SUFFIX, Call
-from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
+from quorate.objects.classes import DELETE, EVERY, FIELDS, HIDDEN, NAMES, unassigned
 from quorate.objects.containers.base import draft_of
 from quorate.objects.deliveries import GIVE_BACK, Delivering
 from quorate.objects.descriptors import unreadable
@@ -70,7 +71,6 @@ _NOT_MADE: Final = (
     "{kind} {name!r} does not exist yet, and `{field}` gets its value when it is created: first call a method "
     "without `@quorate.reads`"
 )
-_NEEDS_CHECK: Final = 'the administrators can approve a version with `@quorate.allows("delete")`'
 _DUE_MAX: Final = 1 << 62
 ROW_WORK: Final = 10_000
 BYTE_WORK: Final = 50
@@ -224,7 +224,7 @@ class Execution:
             return codec.write(describe_served(self._served, self._context.state_format))
         if method is READ_CATALOGUE:
             return describe_catalogue(self._served, self._context.state_format)
-        self._refuse_unless_open(stored, method, call)
+        refuse_unless_open(self._served, stored, method, call, self._service.authority, self._context)
         self._tickets = {}
         arguments, result = stored.codecs_of(method) if has_types else NO_CODECS
         if (bound := arguments.read(call.arguments)) is UNHANDLED:
@@ -242,29 +242,13 @@ class Execution:
         with CallChecks(stored.enforcement, call.arguments if has_types and type(method) is not JsonMethod else bound):
             return as_one_call(self._run, stored, call.name, method, bound, write, call)
 
-    def _refuse_unless_open(self, stored: StoredClass, method: Method, call: Call) -> None:
-        """Raise unless this client may send the call at all."""
-        prefixes = self._context.prefixes
-        if prefixes and not stored.key_of(call.name).startswith(prefixes):
-            raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
-        if self._served.kept and call.method not in (NAMES, SHOW.name):
-            self._refuse_if_kept(stored, call.name)
-        is_guarded = self._service.authority.is_multi_party and self._context.state_format >= features.SUBCLASS_RULES
-        if is_guarded and method.name in self._served.shortcuts[stored.name]:
-            # As for an unknown method, so that clients fall back to the public ones.
-            raise LookupError(f"with multi_party, {stored.kind.name} has no {method.name}: call its public methods")
-
-    def _refuse_if_kept(self, stored: StoredClass, name: str) -> None:
-        for prefix, keeper in self._served.kept.get(stored.kind.full_name, {}).items():
-            if name.startswith(prefix):
-                raise PermissionError(f"{keeper} keeps {stored.kind.name} {name!r} from direct use: call {keeper}")
-
     def _refuse_unless_allowed(self, stored: StoredClass, name: str, operation: BuiltIn) -> None:
         checks = self._served.checks_of(stored.kind.cls, operation)
         refusal = f"this client may not {operation} {stored.kind.name} {name!r}"
-        if not checks and operation == "delete" and self._service.authority.is_multi_party:
-            remedy = "no ready-made class does" if stored.kind.is_built_in else _NEEDS_CHECK
-            raise PermissionError(f"{refusal}: with multi_party the class must allow it, and {remedy}")
+        if not checks and operation == "delete":
+            why = why_not_deletable(self._served, stored.kind, self._service.authority, self._context)
+            if why is not None:
+                raise PermissionError(f"{refusal}: {why}")
         for check in checks:
             if as_one_call(self._run, stored, name, check, {}, codec.write) != codec.write(True):
                 raise PermissionError(
@@ -485,9 +469,12 @@ class Execution:
             raise TypeError(_NOT_MADE.format(kind=stored.kind.cls.__name__, name=name, field=varying[0]))
         own = self._use(stored, name).__dict__
         fields = {name: own[name] for name in stored.kind.fields if name not in stored.kind.containers}
+        fields |= {name: own[name] for name in own if has_types and name in stored.kind.unannotated}
+        hidden = [name for name in fields if self._served.hides(stored.kind, name)]
+        fields = {name: value for name, value in fields.items() if name not in hidden}
         if not has_types:
             return in_format_2(stored.kind).write(fields)
-        return fields | {name: own[name] for name in own if name in stored.kind.unannotated}
+        return fields | {HIDDEN: hidden} if hidden else fields
 
     def _delete(self, stored: StoredClass, name: str) -> bool:
         exists = Names(self._rows, stored.name).remove(name)

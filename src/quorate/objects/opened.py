@@ -30,8 +30,9 @@ from quorate.objects.calls import (
     decode_answer,
     encode_plain,
 )
-from quorate.objects.classes import DELETE, EVERY, FIELDS, OF_SERVICE, Kind, kind_of, with_their_fields
+from quorate.objects.classes import DELETE, EVERY, FIELDS, HIDDEN, OF_SERVICE, Kind, kind_of, with_their_fields
 from quorate.objects.deliveries import GIVE_BACK
+from quorate.objects.descriptors import Unreadable
 from quorate.objects.exceptions import read_exception
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.idempotency import current_key, key_for, with_key
@@ -115,12 +116,15 @@ class Pending(Generic[_Result]):
             return result
         if not has_types:
             result = {name: kind.types[name].adapt(value) for name, value in in_format_2(kind).read(result).items()}
-        missing = [name for name in kind.fields if name not in result]
+        hidden = result.pop(HIDDEN, [])
+        hidden += [name for name in kind.fields if name not in result and name.startswith("_")]
+        missing = [name for name in kind.fields if name not in result and name not in hidden]
         if missing and (unknown := [name for name in result if name not in kind.fields]):
             raise TypeError(
                 f"{kind.cls.__name__} has `{unknown[0]}` at the replicas, and no `{missing[0]}`: use their version"
             )
-        return kind.make(kind.new_fields(missing) | result)
+        fields = kind.new_fields(missing) | result
+        return _copy_without(kind.cls, frozenset(hidden), fields) if hidden else kind.make(fields)
 
     def _error(self, told: Raised | RaisedWithTypes) -> Exception:
         if isinstance(told, RaisedWithTypes):
@@ -388,8 +392,30 @@ def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, 
     return type(cls.__name__, (_Unannounced, cls), names), kind, scope
 
 
+def _copy_without(cls: type, hidden: frozenset[str], fields: dict[str, Any]) -> Any:
+    """Build a watched copy on which the *hidden* fields raise AttributeError."""
+    copy: Any = object.__new__(_class_without(cls, hidden))
+    vars(copy).update(fields)
+    return copy
+
+
+@cache
+def _class_without(cls: type, hidden: frozenset[str]) -> type:
+    """Build a subclass, since an instance of *cls* would give the class's default for a field that it lacks."""
+    remedy = 'is hidden from watches: write a method that returns it, or add `@quorate.allows("read")`'
+    names: dict[str, Any] = {
+        name: Unreadable(AttributeError, f"{cls.__name__}.{name} {remedy}", getattr(cls, name, None)) for name in hidden
+    }
+    names["__setattr__"] = object.__setattr__
+    names["__reduce__"] = lambda self: (_copy_without, (cls, hidden, vars(self)))
+    names["__repr__"] = lambda self: f"{cls.__name__}({', '.join(f'{key}={one!r}' for key, one in vars(self).items())})"
+    if kind_of(cls).is_dataclass:  # its own `==` would read the hidden fields
+        names["__eq__"] = lambda self, other: type(other) is type(self) and vars(other) == vars(self)
+    return type(cls.__name__, (_Unannounced, cls), names)
+
+
 class _Unannounced:
-    """Suppresses the user's `__init_subclass__` for the proxy subclass."""
+    """Suppresses the user's `__init_subclass__` for Quorate's subclasses."""
 
     __slots__ = ()
 

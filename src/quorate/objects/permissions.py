@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import ast
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 from typing import Any, Final, Literal, TypeVar, get_args, get_origin
 
+from quorate.objects.checks.outline import tree_of
 from quorate.objects.classes import kind_of
 from quorate.objects.deliveries import GIVE_BACK
 from quorate.objects.lock_queues import WAIT
@@ -16,14 +19,16 @@ BuiltIn = Literal["delete", "read"]
 
 _ALLOWS: Final = "__quorate_allows__"
 _KEEPS: Final = "__quorate_keeps__"
+_CALLER_NAMES: Final = frozenset({"caller", "caller_owner"})
 
 
 def allows(operation: BuiltIn) -> Callable[[_Check], _Check]:
     """Mark the method that decides whether the caller may `"delete"` an object, or `"read"` and watch its raw fields.
 
     The method takes only `self`, changes nothing, and returns True to allow the operation. Otherwise the caller gets
-    PermissionError, or the method's own exception. Without such a method both are allowed, but the setting
-    `multi_party` refuses deleting.
+    PermissionError, or the method's own exception. Without such a method, a reader gets only the fields that do not
+    begin with `_`. A writer may then delete the object, unless the code names `caller` or `caller_owner`, which leaves
+    that to administrators, or the setting `multi_party` is on.
 
     Example: `@quorate.allows("delete")` above `def _is_settled(self) -> bool: return self.balance == 0`
     """
@@ -66,6 +71,17 @@ def checks_of(cls: type, operation: BuiltIn) -> list[Method]:
     members = ((name, one) for base in cls.__mro__ for name, one in vars(base).items() if callable(one))
     names = {name for name, one in members if operation in getattr(one, "__dict__", {}).get(_ALLOWS, ())}
     return [Method(cls, name, getattr(cls, name), only_reads=True) for name in sorted(names)]
+
+
+def names_caller(sources: Iterable[bytes]) -> bool:
+    """Whether one of these modules has the identifier `caller` or `caller_owner`. Comments and text do not count."""
+    for source in sources:
+        with suppress(SyntaxError, ValueError):  # a file that is never imported
+            for node in ast.walk(tree_of(source)):
+                match node:
+                    case ast.Name(id=name) | ast.Attribute(attr=name) | ast.alias(name=name) if name in _CALLER_NAMES:
+                        return True
+    return False
 
 
 def shortcuts_of(cls: type) -> frozenset[str]:

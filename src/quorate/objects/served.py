@@ -26,6 +26,9 @@ from quorate.objects.values.renamed_fields import LostFields
 from quorate.objects.values.scopes import MarkingScope, Renamed, Scope
 from quorate.objects.values.validators import agree_on_time_in_adapters
 
+_Kinds = Mapping[str, Kind]
+_Use = Callable[[str], _Kinds]
+
 
 def _packages_of(kinds: Mapping[str, Kind]) -> frozenset[str]:
     """The top-level packages of the user's classes and of their modules, and Quorate's."""
@@ -36,10 +39,10 @@ def _packages_of(kinds: Mapping[str, Kind]) -> frozenset[str]:
 class Served:
     """The classes of the active version. `use(version)` switches to a version's modules and returns its classes."""
 
-    def __init__(
-        self, kinds: Mapping[str, Kind], catalogue: Catalogue, use: Callable[[str], Mapping[str, Kind]]
-    ) -> None:
+    def __init__(self, kinds: _Kinds, catalogue: Catalogue, use: _Use, *, guards_deletion: bool = False) -> None:
         self.catalogue: Final = catalogue
+        self.guards_deletion: Final = guards_deletion
+        """Whether the classes may have rules about their callers, which a deletion would get around."""
         self._use: Final = use
         self.checks_of: Final = cache(checks_of)
         self.began_in_format_2: Final = catalogue.lenient is not None
@@ -112,6 +115,11 @@ class Served:
     def hides_excluded(self) -> bool:
         """Whether JSON calls omit a model's fields with `exclude=True`."""
         return self.catalogue.version_format >= features.EXCLUDED_FIELDS
+
+    def hides(self, kind: Kind, field: str) -> bool:
+        """Whether a raw read leaves out a field. A class with `allows("read")` chooses its readers itself."""
+        is_private = field.startswith("_") and self.catalogue.version_format >= features.HIDDEN_FIELDS
+        return is_private and not self.checks_of(kind.cls, "read")
 
     @property
     def has_separate_draws(self) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from quorate import features
@@ -21,6 +21,7 @@ from quorate.objects.evolution.losses import losses_of_upgrade
 from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.leases import ABANDONED
+from quorate.objects.permissions import names_caller
 from quorate.objects.rows import ChangedRows
 from quorate.objects.served import Served
 from quorate.state import Table
@@ -60,6 +61,7 @@ class ActiveVersion:
         self.served: Served | None = None
         """The classes as served under the catalogue that was read last."""
         self._catalogue_row = b""
+        self._unversioned_sources: Iterable[bytes] = ()
 
     def prepare(self, context: Context) -> Served | None:
         """Load the active classes and, except in a query, record them in the state. Return None under state formats 1
@@ -105,8 +107,14 @@ class ActiveVersion:
             rows.put(CATALOGUE, written)
         if self.served is None or self._catalogue_row != written:
             use = (lambda _: self.kinds) if self.versions is None else self.versions.kinds
-            self._catalogue_row, self.served = written, Served(self.kinds, catalogue, use)
+            is_guarded = catalogue.version_format >= features.GUARDED_DELETION and names_caller(self._sources())
+            self._catalogue_row, self.served = written, Served(self.kinds, catalogue, use, guards_deletion=is_guarded)
         return self.served
+
+    def _sources(self) -> Iterable[bytes]:
+        if self.versions is None or self.version is None:
+            return self._unversioned_sources
+        return self.versions.sources(self.version).values()
 
     def _version_of_format_2(self) -> str | None:
         """Return the active code version if objects were stored before the class catalogue existed (state format 2), or
@@ -121,9 +129,9 @@ class ActiveVersion:
         self.table.tracker.change(EVERYTHING)
         self._on_change(None, 0)
 
-    def replace_classes(self, kinds: dict[str, Kind]) -> None:
+    def replace_classes(self, kinds: dict[str, Kind], sources: list[bytes]) -> None:
         """Serve other classes without a switch of versions, as a test does that meets its classes one by one."""
-        self.kinds, self.served = kinds, None
+        self.kinds, self._unversioned_sources, self.served = kinds, sources, None
         self.forget()
 
     def call(self, call: Call, context: Context, rows: ChangedRows, authority: Authority) -> str | None:

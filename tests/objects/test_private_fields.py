@@ -1,0 +1,126 @@
+"""Neither a watch nor a deletion gets around the rules of a class."""
+
+import copy
+import pickle
+import sys
+from dataclasses import dataclass
+
+import pytest
+
+import quorate
+from quorate.objects.opened import watched_call, written
+from quorate.objects.permissions import names_caller
+from support.objects.migrations import HEAD, Bank
+
+
+@quorate.replicated
+@dataclass
+class Auction:
+    count: int = 0
+    _best: int = 0
+    __reserve: int = 0
+    _last = ""
+    _STEP = 5
+
+    def bid(self, bidder: str, amount: int) -> None:
+        self.count += 1
+        self._best, self.__reserve, self._last = amount, amount, bidder
+
+
+@quorate.replicated
+class Diary:
+    _text: str = ""
+
+    @quorate.allows("read")
+    def _is_owner(self) -> bool:
+        return quorate.caller_owner() == "oslo"
+
+    def write(self, text: str) -> None:
+        self._text = text
+
+
+def test_a_watched_copy_has_no_private_fields_and_no_defaults_for_them(quorate_cluster):
+    (vase := quorate_cluster.open(Auction, "vase")).bid("alice", 730)
+    seen = next(quorate_cluster.watch(vase))
+    for one in (seen, copy.deepcopy(seen), pickle.loads(pickle.dumps(seen))):  # noqa: S301
+        assert isinstance(one, Auction)
+        assert (vars(one), repr(one), one._STEP, one) == ({"count": 1}, "Auction(count=1)", 5, seen)
+        for name in ("_best", "_Auction__reserve", "_last"):
+            with pytest.raises(AttributeError, match=f"Auction.{name} is hidden"):
+                getattr(one, name)
+
+
+@pytest.mark.parametrize("has_types", [True, False])
+def test_private_fields_do_not_leave_the_replicas(replica_of, has_types):
+    (vase := (replica := replica_of(Auction)).open(Auction, "vase")).bid("alice", 730)
+    answer = replica.ask(*written((watched_call(vase),), has_types=has_types))
+    assert b"count" in answer
+    assert b"alice" not in answer
+    assert (730).to_bytes(2) not in answer
+
+
+def test_a_class_that_chooses_its_readers_shows_them_everything(quorate_cluster):
+    oslo, lima = (quorate_cluster.client(name, owner=name) for name in ("oslo", "lima"))
+    oslo.open(Diary, "d").write("secret")
+    assert next(oslo.watch(oslo.open(Diary, "d")))._text == "secret"
+    with pytest.raises(PermissionError):
+        next(lima.watch(lima.open(Diary, "d")))
+
+
+def test_a_local_cluster_guards_deletions_too(quorate_cluster):
+    shop = quorate_cluster.client("shop")
+    (vase := shop.open(Auction, "vase")).bid("alice", 730)
+    (hits := shop.open(quorate.Counter, "hits")).add()
+    with pytest.raises(PermissionError, match="only an administrator may"):
+        shop.delete(vase)
+    assert shop.delete(hits)
+    assert quorate_cluster.delete(quorate_cluster.open(Auction, "vase"))
+
+
+@pytest.mark.parametrize(
+    ("source", "is_named"),
+    [
+        ("quorate.caller()", True),
+        ("who = q.caller_owner", True),
+        ("from quorate import caller as who", True),
+        ("f'{caller()}'", True),
+        ('"""The caller."""  # quorate.caller()\ncallers = "caller"', False),
+        ("print caller", False),
+    ],
+)
+def test_only_identifiers_name_the_caller(source, is_named):
+    assert names_caller([b"", source.encode()]) == is_named
+
+
+@pytest.fixture
+def folder(tmp_path, monkeypatch):
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "who_calls.py").write_text("from quorate import caller\n")
+    yield tmp_path
+    for name in ("guarded_bank", "who_calls"):
+        sys.modules.pop(name, None)
+
+
+def test_the_rules_begin_with_the_first_version_of_format_7(folder):
+    body, head = "_pin: int = 0", f"import who_calls\n{HEAD}"
+    bank = Bank(folder / "guarded_bank.py", body, head)
+
+    def try_both():
+        bank["a"].do("self._pin = 1234")
+        seen = vars(bank.together(watched_call(bank["a"]))[0])
+        try:
+            return seen, bank.delete(bank["a"])
+        except PermissionError:
+            return seen, False
+
+    for bank.state_format in (6, 7):
+        assert try_both() == ({"_pin": 1234}, True)
+    bank.switch(f"{body}  # the next version", head)
+    assert try_both() == ({}, False)
+    bank.restart()
+    assert try_both() == ({}, False)
+    bank.switch(body)
+    assert try_both() == ({}, True)
+    bank.switch(f'{body}\n@quorate.allows("delete")\ndef _may(self): return True', head)
+    assert try_both() == ({}, True)
