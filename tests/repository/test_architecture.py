@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 import sys
 from collections.abc import Iterator, Sequence
 from functools import cache
@@ -57,6 +58,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis": {"services"},
     "redis.rdb": set(),
     "redis.engine": {"config", "core", "errors", "messages", "native", "redis.rdb", "state"},
+    "legacy": {"redis.engine"},
     "files": {"files.protocol", "services"},
     "files.protocol": set(),
     "files.engine": {"core", "files.protocol", "services", "store"},
@@ -205,6 +207,11 @@ MAY_IMPORT: dict[str, set[str]] = {
 COMMON = {"address", "contract", "exit_codes", "features", "host", "lease_grace", "units", "waiters"}
 """Every part may import these."""
 
+DOORS_TO_LEGACY = {
+    ("redis/engine/scripts/script_runs.py", "_run_old"),
+}
+"""The only functions that import `legacy`, and so the only imports that point outward."""
+
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")
 """`up --lab` starts a laboratory, and `status` says who is a traitor there."""
 
@@ -330,8 +337,23 @@ def test_arrows_point_inward() -> None:
         part = part_of(path)
         for module in of_package(path):
             imported = part_named(module)
-            is_allowed = {imported, INNER_PARTS.get(imported)} & (MAY_IMPORT[part] | COMMON | {part})
+            is_allowed = {imported, INNER_PARTS.get(imported)} & (MAY_IMPORT[part] | COMMON | {part, "legacy"})
             assert is_allowed, f"{name_of(path)} imports quorate.{'.'.join(module)}"
+
+
+def test_legacy_is_imported_only_inside_its_doors() -> None:
+    found = {
+        (name_of(path), getattr(statement, "name", "its top level"))
+        for path in FILES
+        if part_of(path) != "legacy"
+        for top in tree_of(path).body
+        if not is_for_annotations(top)
+        for statement in (top.body if isinstance(top, ast.ClassDef) else [top])
+        for node in ast.walk(statement)
+        if isinstance(node, ast.Import | ast.ImportFrom)
+        and re.search(r"quorate(\.| import .*)legacy", ast.unparse(node))
+    }
+    assert found == DOORS_TO_LEGACY
 
 
 def test_no_arrow_between_the_parts_leads_back() -> None:
@@ -434,11 +456,15 @@ def test_nothing_in_a_gateway_imports_in_a_circle() -> None:
     TopologicalSorter(graph).prepare()  # raises CycleError, which names the circle
 
 
+def is_for_annotations(node: ast.stmt) -> bool:
+    return isinstance(node, ast.If) and isinstance(node.test, ast.Name) and node.test.id == "TYPE_CHECKING"
+
+
 def type_only(path: Path) -> set[str]:
     """Modules of the core that a file imports for its annotations alone."""
     found: set[str] = set()
     for node in tree_of(path).body:
-        if isinstance(node, ast.If) and isinstance(node.test, ast.Name) and node.test.id == "TYPE_CHECKING":
+        if is_for_annotations(node):
             for inner in ast.walk(node):
                 if isinstance(inner, ast.ImportFrom) and inner.module and inner.module.startswith("quorate.core."):
                     found.add(inner.module.removeprefix("quorate."))

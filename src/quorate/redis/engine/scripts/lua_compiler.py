@@ -70,12 +70,15 @@ def _as_released(source: bytes) -> bytes:
 @cache
 def own_file(name: str, pays_for_strings: bool, prices: Prices = FORMAT_3) -> bytes:
     """Return the bytecode of a bundled file from the `lua` folder."""
-    source = (files("quorate.redis.engine") / "lua" / f"{name}.lua").read_bytes()
-    if prices == FORMAT_3:
-        source = _as_released(source)
-    bytecode, problem = _dump(source, b"=sandbox")
-    assert bytecode, problem
+    bytecode = compile_own((files("quorate.redis.engine") / "lua" / f"{name}.lua").read_bytes(), prices)
     return guarded(bytecode, is_trusted=True) if pays_for_strings else bytecode
+
+
+def compile_own(source: bytes, prices: Prices = FORMAT_3) -> bytes:
+    """Return the bytecode of a part of the sandbox."""
+    bytecode, problem = _dump(_as_released(source) if prices == FORMAT_3 else source, b"=sandbox")
+    assert bytecode, problem
+    return bytecode
 
 
 def compile_script(source: bytes, name: bytes, prices: Prices, spend: Callable[[int], None]) -> Compiled:

@@ -21,7 +21,7 @@ from quorate.redis.engine.sizes import ELEMENT_BYTES
 from quorate.redis.engine.work import POSTPONED, OutOfMemory
 
 if TYPE_CHECKING:
-    from quorate.redis.engine.scripts.old_lua_script import OldLuaScript
+    from quorate.legacy.lua.script import OldLuaScript
 
 NOT_IN_SCRIPTS = frozenset(
     {
@@ -99,7 +99,7 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
 
 
 def _run_old(call: Call, may_write: bool, run: Callable[[OldLuaScript], bytes]) -> bytes:
-    from quorate.redis.engine.scripts.old_lua_script import OldLuaScript
+    from quorate.legacy.lua.script import OldLuaScript
 
     context = _CallContext(call, may_write)
     if call.script_steps <= 0:

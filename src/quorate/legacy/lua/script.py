@@ -1,6 +1,6 @@
 """Runs a Lua script as replicas do while the state has format 2. `lua_script` does it from format 3 on.
 
-Each script has a Lua state of its own, which `lua/old_sandbox.lua` prepares. A script ends after a number of
+Each script has a Lua state of its own, which `sandbox.lua` prepares. A script ends after a number of
 instructions, and keeps what it has changed until then. So one instruction more or less in that file, or in the modules
 that it loads, changes results, and older replicas could no longer take part.
 """
@@ -8,16 +8,18 @@ that it loads, changes results, and older replicas could no longer take part.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cache
 from hashlib import sha1
+from importlib.resources import files
 from typing import Any, Final
 
 from lupa import lua51
 
+from quorate.legacy.lua.source import translate
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.scripts.free_memory import require_free_memory
-from quorate.redis.engine.scripts.lua_compiler import new_state, own_file
+from quorate.redis.engine.scripts.lua_compiler import compile_own, new_state, own_file
 from quorate.redis.engine.scripts.lua_numbers import Random, operate, pack, unpack
-from quorate.redis.engine.scripts.lua_source import translate
 
 STEPS_MAX: Final = 10_000_000
 """A script may need so many steps. One is an instruction of Lua, of about ten nanoseconds."""
@@ -31,6 +33,11 @@ Run = Callable[[int, list[bytes]], bytes]
 """Executes a Redis command of a script, which speaks this version of the protocol. Returns the reply."""
 IsAllowed = Callable[[list[bytes]], bool | None]
 """Whether the client may run a command; None: there is no such command."""
+
+
+@cache
+def _sandbox() -> bytes:
+    return compile_own((files("quorate.legacy.lua") / "sandbox.lua").read_bytes())
 
 
 class _Full(Exception):
@@ -80,7 +87,7 @@ class OldLuaScript:
             source = translate(source)
             require_free_memory(2 * MEMORY_MAX + sum(len(text) for texts in given or () for text in texts))
             self._state.set_max_memory(0)
-            main = self._state.execute(own_file("old_sandbox", False))
+            main = self._state.execute(_sandbox())
             keys, arguments = (None, None) if given is None else map(self._state.table_from, given)
             self._hand_over(source, name, spare=_SPARE)
             reply = main(self._answer, self._module, STEPS_MAX, source, name, keys, arguments, protocol, is_library)

@@ -554,7 +554,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
     end
 
     -- The place of a table, function or coroutine among the keys of a table depends on its address. So they cannot be keys:
-    -- `lua_source` puts this function around what stands in brackets.
+    -- `translate` puts this function around what stands in brackets.
     bound_key = function(key)
         local kind = type(key)
         if kind == "table" or kind == "function" or kind == "thread" or kind == "userdata" then

@@ -1,0 +1,1 @@
+"""Redis scripts as state format 2 executes them."""
