@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.backup.place import put_in_place
+from quorate.host.writing import put_in_place
 from quorate.errors import ConfigurationError
 
 

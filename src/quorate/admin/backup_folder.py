@@ -12,9 +12,9 @@ from quorate.backup.history.collection import Gap
 from quorate.backup.history.parts import part_of
 from quorate.backup.history.verified import VerifiedFiles
 from quorate.backup.live import Progress
-from quorate.backup.place import put_in_place
 from quorate.backup.rotation import is_older, path_after_gap, remove_expired, rotating
 from quorate.errors import BackupRefused
+from quorate.host.writing import put_in_place
 
 
 class Schedule(NamedTuple):

@@ -20,7 +20,6 @@ from quorate.backup.file import BackupReader
 from quorate.backup.history.archive import Span
 from quorate.backup.history.collection import Collector
 from quorate.backup.live import NONCE_BITS, PAUSE_SECONDS, LiveBackup, Progress, Result, Tell
-from quorate.backup.place import put_in_place
 from quorate.backup.rotation import INCREMENT
 from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in
@@ -28,6 +27,7 @@ from quorate.backup.verification import Anchor, Summary, verify
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import client_folder_of
+from quorate.host.writing import put_in_place
 from quorate.monitor.survey import class_versions_of
 from quorate.objects.code.archive import file_name
 

@@ -19,7 +19,6 @@ from quorate.backup.gathering import nodes_of
 from quorate.backup.latest_members import whole_log
 from quorate.backup.live import Result
 from quorate.backup.offline import back_up_folders
-from quorate.backup.place import put_in_place
 from quorate.backup.replay import load_state
 from quorate.backup.restore import UNFINISHED_FILE, Choices, Restored, Restorer, sync_all
 from quorate.backup.tail import batches_above
@@ -31,6 +30,7 @@ from quorate.core.vouchers import Target
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder, ReplicaFolder, load_configuration, load_replica
 from quorate.host import system
+from quorate.host.writing import put_in_place
 from quorate.messages.digests import checkpoint_digest
 from quorate.runtime.disk.attempts import read_notes
 from quorate.runtime.disk.durability import storage_of

@@ -25,7 +25,6 @@ from quorate.backup.history.positions import position_after
 from quorate.backup.live import Progress as Step
 from quorate.backup.live import Tell
 from quorate.backup.offline import back_up_folders, is_replicas_folder
-from quorate.backup.place import put_in_place
 from quorate.backup.repair import execute_batches
 from quorate.backup.restore import Choices, Restorer, Wanted
 from quorate.backup.trust import is_believed
@@ -70,6 +69,7 @@ from quorate.cli.init import addresses_of
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.exit_codes import ExitCode
 from quorate.folders.folder import AUTHORITY_FOLDER
+from quorate.host.writing import put_in_place
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.wording import counted

@@ -15,7 +15,6 @@ from quorate import features
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.object_export import USE_A_COPY, Export, is_unchanged_during
-from quorate.backup.place import put_in_place
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import print_json, print_table, say
@@ -25,6 +24,7 @@ from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, RequestFailed
+from quorate.host.writing import put_in_place
 from quorate.objects.calls import JSON_SUFFIX, RaisedWithFrames, Returned, decode_answer
 from quorate.objects.classes import NAMES
 from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SCHEMAS, SHOW

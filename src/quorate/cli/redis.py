@@ -16,7 +16,6 @@ from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
-from quorate.backup.place import put_in_place, refuse_existing
 from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
@@ -27,6 +26,7 @@ from quorate.cli.redis_scripts import erasing, scripts
 from quorate.client.aio import CONNECT_SECONDS
 from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, QuorateError
+from quorate.host.writing import put_in_place, refuse_existing
 from quorate.redis.migration.comparing import Comparison, compare_all
 from quorate.redis.migration.fetching import CannotKeep, ignore, libraries_of
 from quorate.redis.migration.file import write_file
