@@ -1,5 +1,6 @@
 """Exit code 0 of `backup` means that the folder restores up to now. All commands judge the folder alike."""
 
+import errno
 import os
 import shutil
 from pathlib import Path
@@ -70,6 +71,18 @@ def test_a_damaged_full_backup_is_a_gap_although_the_increments_lead_past_it(sho
     cut(Path(shop.back_up("--keep", "5")["file"]))
     shop.back_up(code=8)
     assert shop.restored_total("past") == 1
+
+
+def test_no_verdict_is_trusted_for_a_file_that_cannot_be_opened(shop, monkeypatch):
+    (full,), open_path = files_in(shop.folder), Path.open
+
+    def open_unless_full(path, *arguments, **options):  # root, who may run this test, can open anything
+        if path == full:
+            raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))
+        return open_path(path, *arguments, **options)
+
+    monkeypatch.setattr(Path, "open", open_unless_full)
+    assert "Permission denied" in shop.back_up(code=8)["gap"]
 
 
 def test_a_run_reads_only_new_and_changed_files(shop, monkeypatch):

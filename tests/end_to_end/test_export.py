@@ -27,6 +27,9 @@ def test_an_export_is_of_one_moment_unless_something_is_written(start_cluster, t
     summary = json.loads(done("objects", "export", directory, file, "--json"))
     assert summary == {"objects": 1, "entries": 0, "is_of_one_moment": True}
     assert json.loads(file.read_text())["fields"] == {"total": 5}
+    assert done("objects", "export", directory, "-") == file.read_text()
+    for command in (("backup", directory, "-"), ("backup", directory, "-", "--replace")):
+        assert "not a regular file" in done(*command, code=2)
     assert "--replace" in done("objects", "export", directory, file, code=2)
     assert [asyncio.run(is_unchanged_by(method)) for method in ("add", "value", "add")] == [False, True, False]
     done("client", "add", directory, "app", "--out", tmp_path / "app")

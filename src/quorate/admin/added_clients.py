@@ -12,11 +12,11 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, renew_certificate
-from quorate.auth.files import replace_file
 from quorate.auth.keyfile import PassphraseSource
 from quorate.auth.keys import KeyPair
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLIENT_FOLDER, ClusterFolder, load_client
+from quorate.host.writing import replace_file
 
 _FOLDER: Final = "clients"
 

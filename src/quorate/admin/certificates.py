@@ -7,12 +7,12 @@ from pathlib import Path
 
 from quorate.admin.founding import certify_self
 from quorate.auth.certificates import AUTHORITY_FILE, open_authority, renew_certificate
-from quorate.auth.files import replace_file
 from quorate.auth.keyfile import PassphraseSource, read_seed
 from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import AUTHORITY_FOLDER, KEY_FILE, client_folder_of
+from quorate.host.writing import replace_file
 from quorate.monitor.diagnosis import RENEW
 
 

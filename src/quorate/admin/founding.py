@@ -18,13 +18,13 @@ from msgspec.structs import replace
 from quorate import features
 from quorate.auth.certificates import public_authority, write_certificate
 from quorate.auth.chain import follow
-from quorate.auth.files import replace_file
 from quorate.auth.keys import KeyPair, exchange_form
 from quorate.backup.certificate import fingerprint, is_signed
 from quorate.backup.witnesses import witnesses_needed
 from quorate.config import NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member, Settings, check_approvals
 from quorate.errors import AuthenticationFailed, ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, ENDORSED_FILE, ReplicaFolder, render_configuration
+from quorate.host.writing import replace_file
 from quorate.net.framing import frame_bytes_max_of
 
 _NO_ID: Final = "0" * 32

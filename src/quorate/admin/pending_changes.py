@@ -13,10 +13,10 @@ from typing import Final
 
 import msgspec
 
-from quorate.auth.files import replace_file
 from quorate.client.changes import DesiredChange, is_same_step, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.folders.folder import client_folder_of
+from quorate.host.writing import replace_file
 from quorate.messages.members import Membership
 
 PENDING_MAX: Final = 64

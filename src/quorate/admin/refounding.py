@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from quorate.admin import founding
 from quorate.admin.ui import UI
 from quorate.auth.chain import follow
-from quorate.auth.files import replace_file
 from quorate.backup.certificate import fingerprint
 from quorate.backup.differences import other_results
 from quorate.backup.refounding import First, first_checkpoint, read_header, refuse_loss, refuse_other_state, restore_own
@@ -30,6 +29,7 @@ from quorate.folders.folder import (
     load_replica_settings,
     render_configuration,
 )
+from quorate.host.writing import replace_file
 from quorate.runtime.lifetime import hold_folder
 
 _DAY: Final = 24 * 3600 * 1_000_000

@@ -20,7 +20,7 @@ from quorate.auth.certificates import (
     open_authority,
     renew_certificate,
 )
-from quorate.auth.files import new_folder, replace_file, write_new
+from quorate.auth.files import new_folder, write_new
 from quorate.auth.keyfile import is_encrypted, new_salt, read_seed, render_key
 from quorate.auth.keys import SEED_BYTES
 from quorate.config import ClusterConfiguration
@@ -38,6 +38,7 @@ from quorate.folders.folder import (
     renew_incarnation,
 )
 from quorate.host.manual import MANUAL
+from quorate.host.writing import replace_file
 from quorate.runtime.disk.durability import forget_storage
 from quorate.runtime.lifetime import forget_start, hold_folder
 

@@ -14,9 +14,9 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from quorate.auth.files import replace_file
 from quorate.auth.keys import KeyPair
 from quorate.errors import ConfigurationError
+from quorate.host.writing import replace_file
 
 if TYPE_CHECKING:
     from cryptography import x509

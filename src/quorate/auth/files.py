@@ -1,4 +1,4 @@
-"""Atomic creation of files and folders with private permissions, and tolerant reading of hand-edited text files."""
+"""Atomic creation of folders with private permissions, and the reading of hand-edited text files."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Final
 
 from quorate.errors import ConfigurationError
-from quorate.host import system
 from quorate.host.folder_sync import sync_folder
+from quorate.host.writing import replace_file
 
 LOST_AND_FOUND: Final = "lost+found"
 """Name of the directory at the root of a new ext4 file system. It is ignored when checking that a folder is empty."""
@@ -24,24 +24,7 @@ _UTF_16_MARKS: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 def write_new(path: Path, text: str, mode: int) -> None:
     """Create a file, which must not exist, and fsync it."""
-    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
-    with open(descriptor, "w", encoding="utf-8") as file:
-        os.fchmod(descriptor, mode)
-        file.write(text)
-        file.flush()
-        system.sync_file(descriptor)
-
-
-def replace_file(path: Path, text: str, mode: int) -> None:
-    """Create or replace a file atomically and durably."""
-    replacement = path.with_name(f"{path.name}.new")
-    replacement.unlink(missing_ok=True)
-    write_new(replacement, text, mode)
-    with suppress(FileNotFoundError, PermissionError):  # root must not lock the owner out
-        old = path.lstat()
-        os.lchown(replacement, old.st_uid, old.st_gid)
-    replacement.replace(path)
-    sync_folder(path.parent)
+    replace_file(path, text, mode, may_replace=False)
 
 
 def read_text(path: Path, remedy: str) -> str:

@@ -16,6 +16,7 @@ from quorate.core.log import OpenBatch
 from quorate.core.ports import Context
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, NotReady
+from quorate.host.writing import replace_file
 from quorate.messages.access import decode_rows
 from quorate.messages.tree import Path
 from quorate.objects.calls import Call, Raised, decode_answer, encode_plain
@@ -232,7 +233,7 @@ def _write(path: FilePath, source: bytes) -> None:
     try:
         if not path.is_file() or path.read_bytes() != source:
             path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_bytes(source)
+            replace_file(path, source, None)
     except OSError as error:
         raise ConfigurationError(
             f"{path} cannot be written: {error.strerror}; the backup's classes have to be there"

@@ -23,7 +23,7 @@ from msgspec.structs import replace
 from quorate import features
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.chain import follow
-from quorate.auth.files import is_free, new_folder, replace_file
+from quorate.auth.files import is_free, new_folder
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes, stored, trust
 from quorate.backup.differences import Difference, checksums_in, disputed_batches, other_results
@@ -54,6 +54,7 @@ from quorate.folders.folder import (
     renew_incarnation,
 )
 from quorate.host.folder_sync import sync_folder
+from quorate.host.writing import replace_file
 from quorate.messages.access import ACCESS_BYTES_MAX, CLIENTS_MAX, AccessRow, Grant, decode_rows, encode_access
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import Checkpoint

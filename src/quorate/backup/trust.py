@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from quorate.auth.certificates import AUTHORITY_FILE, Authority, open_authority, write_certificate
-from quorate.auth.files import replace_file
 from quorate.auth.keyfile import PassphraseSource, new_salt, read_seed, render_key
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import KEY_FILE, ClusterFolder, load_key
+from quorate.host.writing import replace_file
 
 _CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 

@@ -18,7 +18,6 @@ from msgspec.structs import asdict
 import quorate
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.standing import in_time
-from quorate.auth.files import write_new
 from quorate.backup.classes import refuse_lacking
 from quorate.backup.history.archive import Archive
 from quorate.backup.history.parts import part_of
@@ -27,7 +26,7 @@ from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
 )
-from quorate.cli.common.options import replica_timeout_option
+from quorate.cli.common.options import OutputFile, replica_timeout_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.reading_bar import reading_bar
@@ -37,6 +36,7 @@ from quorate.config import ClusterConfiguration
 from quorate.errors import BackupRefused, ConfigurationError, RequestFailed
 from quorate.exit_codes import ExitCode
 from quorate.folders.folder import load_client
+from quorate.host.writing import is_stream, put_in_place
 from quorate.messages.access import AccessRow
 from quorate.messages.report import CONNECTED
 from quorate.monitor.answers import Answer, NoAnswer, Replica
@@ -68,7 +68,7 @@ _TIMEOUTS_TO_ORDER: Final = 4
 )
 @click.option(
     "--bundle",
-    type=click.Path(path_type=Path),
+    type=OutputFile(),
     help="Write a JSON file for a bug report. It has addresses, paths and clients' names, but no keys or values.",
 )
 @click.option(
@@ -271,7 +271,7 @@ def _write_bundle(path: Path, evidence: Evidence, events: Mapping[str, object]) 
         "settings": asdict(evidence.configuration.settings),
         "logs": events,
     }
-    try:
-        write_new(path, json.dumps(content, indent=1) + "\n", 0o600)
-    except OSError as error:
-        raise ConfigurationError(f"--bundle {path}: {error.strerror}; name a new file") from error
+    if path.is_file() and not is_stream(path):
+        raise ConfigurationError(f"--bundle {path}: it exists; name a new file")
+    with put_in_place(path, may_replace=False, may_stream=True) as file:
+        file.write(json.dumps(content, indent=1).encode() + b"\n")

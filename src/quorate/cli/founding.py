@@ -50,6 +50,7 @@ from quorate.folders.folder import (
 )
 from quorate.folders.member_folders import enter
 from quorate.host.own_command import own_name
+from quorate.host.writing import is_stream
 from quorate.messages.approvals import APPROVALS_MAX, majority_of
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
@@ -112,8 +113,8 @@ def found(
 
     Exit codes: 0 written; 1 the backup is damaged or not vouched for; 2 a file or an option is wrong, or --out exists.
     """
-    if out.exists():
-        raise ConfigurationError(f"{out} exists: name another file with --out")
+    if out.exists() or is_stream(out):
+        raise ConfigurationError(f"{out} exists, or is not a regular file: name another file with --out")
     origin = refounding.Origin(**source)
     old = _old_cluster(origin, service)
     members, clients = [_member(one, old) for one in replicas], list(map(load_client_file, admins))

@@ -16,7 +16,7 @@ from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.object_export import USE_A_COPY, Export, is_unchanged_during
 from quorate.cli.common.directory import ClusterCommand, directory_argument
-from quorate.cli.common.options import json_option, timeout_option
+from quorate.cli.common.options import OutputFile, json_option, timeout_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
@@ -181,13 +181,14 @@ def call(
 
 @objects.command(cls=ClusterCommand)
 @directory_argument
-@click.argument("file", type=click.Path(path_type=Path))
+@click.argument("file", type=OutputFile())
 @click.option("--replace", "may_replace", is_flag=True, help="Replace FILE if it exists.")
 @timeout_option
 @json_option
 @passphrase_option
 def export(directory: Path, file: Path, may_replace: bool, timeout: float, as_json: bool) -> None:
-    """Write all objects to FILE as JSON Lines. This needs an administrator's or an auditor's key.
+    """Write all objects as JSON Lines to FILE, or with - to standard output. This needs an administrator's or an
+    auditor's key.
 
     Each object has a line, and so has each entry of a Map or Log. The command says whether the copy is of one moment:
     it is if nothing was written meanwhile, as on the private copy that `quorate restore --before` makes.
@@ -204,7 +205,11 @@ def export(directory: Path, file: Path, may_replace: bool, timeout: float, as_js
             return copy, await is_unchanged_during(client, timeout, copy.run)
 
     _require_classes(directory)
-    with signals_as_ctrl_c(), put_in_place(file, may_replace) as out, Terminal(as_json).progress("exporting", 1) as bar:
+    with (
+        signals_as_ctrl_c(),
+        put_in_place(file, may_replace, may_stream=True) as out,
+        Terminal(as_json).progress("exporting", 1) as bar,
+    ):
         copy, is_of_one_moment = asyncio.run(run(out, bar))
     if as_json:
         print_json({"objects": copy.objects, "entries": copy.entries, "is_of_one_moment": is_of_one_moment})

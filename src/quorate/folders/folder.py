@@ -24,7 +24,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from quorate.auth.certificates import AUTHORITY_FILE, Authority, write_certificate
-from quorate.auth.files import is_empty, is_free, new_folder, read_text, replace_file, write_new
+from quorate.auth.files import is_empty, is_free, new_folder, read_text, write_new
 from quorate.auth.keyfile import PassphraseSource, is_encrypted, new_salt, read_seed, render_key
 from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.config import (
@@ -41,6 +41,7 @@ from quorate.errors import ConfigurationError
 from quorate.folders.cluster_file import render_configuration as render_configuration
 from quorate.folders.hosts import is_host
 from quorate.host.manual import MANUAL
+from quorate.host.writing import replace_file
 from quorate.messages.access import CLIENT_NAME, NAME_RULE
 from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX, ReplicaId

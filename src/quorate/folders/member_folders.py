@@ -19,7 +19,7 @@ import msgspec
 import tomli_w
 
 from quorate.auth.chain import must_leave
-from quorate.auth.files import is_free, new_folder, replace_file, write_new
+from quorate.auth.files import is_free, new_folder, write_new
 from quorate.auth.keyfile import new_salt, render_key
 from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.config import NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member
@@ -39,6 +39,7 @@ from quorate.folders.folder import (
 )
 from quorate.host import system
 from quorate.host.folder_sync import sync_folder
+from quorate.host.writing import replace_file
 
 NO_KEY: Final = "0" * 64
 """Placeholder for a public key that is not generated yet."""

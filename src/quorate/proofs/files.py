@@ -10,10 +10,10 @@ from typing import Final, TypeVar
 import msgspec
 from msgspec import Struct
 
-from quorate.auth.files import replace_file
 from quorate.auth.fingerprint import public_part
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, InvalidProof, MalformedMessage
+from quorate.host.writing import replace_file
 from quorate.messages.members import CHAIN_BYTES_MAX
 from quorate.wording import printable
 
@@ -85,7 +85,7 @@ def read_file(kind: str, source: Source) -> bytes:
 
 def write_file(path: str | os.PathLike[str], data: bytes) -> None:
     """Write or replace a file. It is on disk when this returns. Raises OSError."""
-    replace_file(Path(path), data.decode(), 0o600)
+    replace_file(Path(path), data, 0o600)
 
 
 def _too_large(kind: str) -> InvalidProof:

@@ -14,8 +14,8 @@ from typing import Final, NoReturn
 
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import LOCK_FILE as LOCK_FILE
-from quorate.host.folder_sync import write_durably
 from quorate.host.own_command import own_command
+from quorate.host.writing import replace_file
 from quorate.runtime.queued_output import drain_output
 from quorate.services.registry import BUILT_IN
 
@@ -137,7 +137,7 @@ def mark_started(folder: Path, incarnation: str) -> None:
         return
     path = folder / MARKER_FILE
     try:
-        write_durably(path, f"{incarnation}\n".encode())
+        replace_file(path, f"{incarnation}\n".encode(), 0o600)
     except OSError as error:
         raise ConfigurationError(
             f"{path} cannot be written: {error.strerror}; a replica writes to its folder"

@@ -6,6 +6,7 @@ and one that finds a damaged file removes it (`verification.open_as`), so that t
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -19,6 +20,7 @@ from quorate.backup.rotation import verified_path
 from quorate.backup.verification import OtherCluster
 from quorate.config import ClusterConfiguration
 from quorate.errors import BackupRefused
+from quorate.host.writing import replace_file
 
 _Verdicts = dict[tuple[str, int, int], Part | str]
 """A summary or the damage, by a file's name, size and modification time."""
@@ -38,7 +40,7 @@ class VerifiedFiles:
             self._verdicts = record[self._judge]
 
     def recall(self, path: Path, read: Callable[[], Part]) -> Part:
-        """Return or raise what *read* did for this file. Call it if the file is new or has changed."""
+        """Return or raise what *read* did for this file. Call it if the file is new, changed or unreadable."""
         if (key := _key_of(path)) not in self._verdicts:
             try:
                 self._verdicts[key] = read()
@@ -54,13 +56,13 @@ class VerifiedFiles:
         """Write the verdicts on the files that still exist. If that fails, the next run only takes longer."""
         kept = {key: verdict for key, verdict in self._verdicts.items() if key == _key_of(self._path.parent / key[0])}
         with suppress(OSError):
-            self._path.unlink(missing_ok=True)  # it may be another user's
-            self._path.write_bytes(msgpack.encode({self._judge: kept}, enc_hook=lambda path: path.name))
+            replace_file(self._path, msgpack.encode({self._judge: kept}, enc_hook=lambda path: path.name), None)
 
 
 def _key_of(path: Path) -> tuple[str, int, int]:
     try:
-        status = path.stat()
+        with path.open("rb") as file:
+            status = os.fstat(file.fileno())
     except OSError:
         return path.name, -1, -1
     return path.name, status.st_size, status.st_mtime_ns

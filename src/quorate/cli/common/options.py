@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import math
+import sys
 from collections.abc import Callable
+from contextlib import redirect_stdout
+from pathlib import Path
 from typing import Any, Final, TypeVar
 
 import click
 
+from quorate.host.writing import is_stream
 from quorate.units import parse_duration
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
@@ -32,6 +36,19 @@ class Seconds(click.FloatRange):
             self.fail(f"{value!r} is not a number of seconds, or a duration such as 500ms, 5min or 1d.", param, ctx)
         super().convert(seconds, param, ctx)  # checks the range
         return seconds
+
+
+class OutputFile(click.Path):
+    """A file that a command produces. If it is `-` or a pipe, the command's messages go to standard error."""
+
+    def __init__(self) -> None:
+        super().__init__(dir_okay=False, readable=False, path_type=Path)
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        """Return the path."""
+        if ctx is not None and is_stream(Path(value)):
+            ctx.with_resource(redirect_stdout(sys.stderr))
+        return super().convert(value, param, ctx)
 
 
 def _note_json(ctx: click.Context, param: click.Parameter, is_given: bool) -> bool:

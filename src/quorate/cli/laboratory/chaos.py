@@ -27,6 +27,7 @@ from quorate.core.quorum import Quorums, quorums_of
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.exit_codes import ExitCode
 from quorate.host.own_command import own_command
+from quorate.host.writing import replace_file
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
 from quorate.lab.chaos.course import ChaosRun, CombinedWorkload, Work
@@ -279,8 +280,8 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
         finally:
             _write_lines(folder / "history.jsonl", course.records)
         verdict = course.judge(terms.seed, terms.seconds)
-        (folder / "verdict.json").write_bytes(msgspec.json.format(msgspec.json.encode(verdict)))
-        (folder / "reports.json").write_text(json.dumps(course.reports(), indent=1, default=dict))
+        replace_file(folder / "verdict.json", msgspec.json.format(msgspec.json.encode(verdict)), None)
+        replace_file(folder / "reports.json", json.dumps(course.reports(), indent=1, default=dict), None)
         return verdict
 
 
@@ -354,7 +355,7 @@ class _Progress:
 
 
 def _write_lines(path: Path, values: Sequence[msgspec.Struct]) -> None:
-    path.write_bytes(msgspec.json.Encoder().encode_lines(values))
+    replace_file(path, msgspec.json.Encoder().encode_lines(values), None)
 
 
 # ----------------------------------------------------------------------------------------------- printing

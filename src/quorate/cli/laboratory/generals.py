@@ -13,6 +13,7 @@ import click
 from rich.table import Table
 from rich.text import Text
 
+from quorate.cli.common.options import OutputFile
 from quorate.cli.common.output import print_json, print_trimmed, say, terminal_width
 from quorate.cli.laboratory.quiz import quiz
 from quorate.exit_codes import ExitCode
@@ -62,6 +63,7 @@ from quorate.generals.words import (
     verdict_lines,
     views_line,
 )
+from quorate.host.writing import put_in_place
 from quorate.wording import counted
 
 Decorator = Callable[[Any], Any]
@@ -144,9 +146,7 @@ _ORDER = click.option("--order", default="attack", show_default=True, help="The 
 _COMMANDER = click.option("--commander", type=int, default=0, show_default=True, help="The commander's number.")
 _TRACE = click.option("--trace", "with_trace", is_flag=True, help="Show every message.")
 _JSON = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-_SVG = click.option(
-    "--svg", type=click.Path(dir_okay=False, path_type=Path), help="Write the message tree to this SVG file."
-)
+_SVG = click.option("--svg", type=OutputFile(), help="Write the message tree to this SVG file.")
 _GRAPH = click.option("--graph", "graph_text", help=f"Communication graph: {GRAPH_FORMS}.")
 
 _with_size = _options("size", _size, _N, _M, _CHOICE, _SEED)
@@ -300,9 +300,7 @@ def search(
 @click.option("--m", type=click.IntRange(min=1), default=1, show_default=True, help="Number of traitors; n is 3m.")
 @_CHOICE
 @_JSON
-@click.option(
-    "--svg", type=click.Path(dir_okay=False, path_type=Path), help="Write the three scenarios to this SVG file."
-)
+@click.option("--svg", type=OutputFile(), help="Write the three scenarios to this SVG file.")
 def impossibility(m: int, choice: str, as_json: bool, svg: Path | None) -> None:
     """Why 3m generals are too few for m traitors: three worlds that the loyal cannot tell apart.
 
@@ -402,10 +400,8 @@ def _print_sheet(sheet: Sheet) -> None:
 
 
 def _write(path: Path, picture: str) -> None:
-    try:
-        path.write_text(picture, encoding="utf-8")
-    except OSError as error:
-        raise GeneralsError(f"{path} cannot be written ({error.strerror}): name another file.") from error
+    with put_in_place(path, may_replace=True, mode=None, may_stream=True) as file:
+        file.write(picture.encode())
 
 
 def _exit(*, is_defect: bool) -> NoReturn:

@@ -12,6 +12,7 @@ from typing import Final, NoReturn
 
 import click
 
+from quorate.cli.common.options import OutputFile
 from quorate.cli.common.output import say
 from quorate.errors import ConfigurationError
 from quorate.lab.page.export import export_tour
@@ -29,7 +30,7 @@ STOPPING: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 @click.argument("source", required=False)
 @click.option("--dir", "directory", metavar="DIRECTORY", help="A running laboratory, in place of SOURCE.")
 @click.option("--values", is_flag=True, help="Show the operations and results of a running cluster.")
-@click.option("--record", type=click.Path(dir_okay=False), help="Also record a running cluster to this file.")
+@click.option("--record", type=OutputFile(), help="Also record a running cluster to this file.")
 @click.option("--port", type=click.IntRange(1, 65535), help=f"The page's port.  [default: {PORT}, or a free one]")
 @click.option("--no-browser", is_flag=True, help="Only print the link.")
 @click.option(
@@ -42,7 +43,7 @@ def lab(
     source: str | None,
     directory: str | None,
     values: bool,
-    record: str | None,
+    record: Path | None,
     port: int | None,
     no_browser: bool,
     export: Path | None,
@@ -76,7 +77,7 @@ def lab(
         raise ConfigurationError("--values and --record are about a running cluster: name its folder")
     about, more, place = _find(source) if cluster is None else ({"kind": "live"}, cluster.routes(), "/live")
     server = _listen(port, routes_of(about, more))
-    recorder = None if cluster is None or record is None else LiveRecorder(Path(record), cluster)
+    recorder = None if cluster is None or record is None else LiveRecorder(record, cluster)
     _serve(server, place, recorder, opens=not no_browser and _has_screen())
     say("stopped")
     if recorder is not None:

@@ -11,8 +11,10 @@ from typing import Final
 
 import click
 
+from quorate.cli.common.options import OutputFile
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.errors import ConfigurationError
+from quorate.host.writing import put_in_place
 from quorate.lab.classroom import plays
 from quorate.lab.classroom.commands import COMMANDS
 from quorate.lab.classroom.script import Played, Step, do, lines_of, play_script, title_of
@@ -27,7 +29,7 @@ ENDS: Final = ("quit", "exit")
 @click.argument("play_name", metavar="[NAME|FILE]", required=False)
 @click.option("--list", "lists", is_flag=True, help="List the built-in plays.")
 @click.option("--textbook", is_flag=True, help="As in the paper's figures: no tentative execution, no read-only path.")
-@click.option("--svg", type=click.Path(dir_okay=False, path_type=Path), help="Also write a diagram to this SVG file.")
+@click.option("--svg", type=OutputFile(), help="Also write a diagram to this SVG file.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def play(play_name: str | None, lists: bool, textbook: bool, svg: Path | None, as_json: bool) -> None:
     """Play a lesson on PBFT with real replicas: who says what to whom, millisecond by millisecond.
@@ -152,7 +154,5 @@ def _lines(is_person: bool) -> Iterator[str]:
 
 
 def _write(path: Path, picture: str) -> None:
-    try:
-        path.write_text(picture, encoding="utf-8")
-    except OSError as error:
-        raise ConfigurationError(f"{path} cannot be written ({error.strerror}): name another file") from None
+    with put_in_place(path, may_replace=True, mode=None, may_stream=True) as file:
+        file.write(picture.encode())

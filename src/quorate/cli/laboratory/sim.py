@@ -12,8 +12,10 @@ import msgspec
 from click.core import ParameterSource
 from rich.progress import Progress
 
+from quorate.cli.common.options import OutputFile
 from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
+from quorate.host.writing import put_in_place
 from quorate.lab.run_file.recorder import record_run
 from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.explore import Campaign, SeedReport, Totals, names_in, run_seeds
@@ -70,13 +72,11 @@ without_option: Final = click.option(
 @click.option("--trace", is_flag=True, help="Print every message and event of a single run.")
 @click.option("--number", type=click.IntRange(min=1), help="With --trace: show only this sequence number.")
 @click.option("--all", "all_of_it", is_flag=True, help="With --number: also show STATUS messages and retransmissions.")
-@click.option(
-    "--record", type=click.Path(dir_okay=False), help="Write the seed's run file; `quorate lab FILE` shows it."
-)
+@click.option("--record", type=OutputFile(), help="Write the seed's run file; `quorate lab FILE` shows it.")
 @click.option(
     "--shrink",
     "shrunk_file",
-    type=click.Path(dir_okay=False),
+    type=OutputFile(),
     help="Minimize a failing seed's plan, and write it to this file.",
 )
 @click.option("--replay", type=click.Path(exists=True, dir_okay=False), help="Run the plan in this file.")
@@ -96,8 +96,8 @@ def sim(
     trace: bool,
     number: int | None,
     all_of_it: bool,
-    record: str | None,
-    shrunk_file: str | None,
+    record: Path | None,
+    shrunk_file: Path | None,
     replay: str | None,
     as_json: bool,
 ) -> None:
@@ -130,13 +130,13 @@ def sim(
     _conclude(_run_many(_choose_seeds(seeds, seed), campaign, jobs, as_json), shrunk_file, as_json)
 
 
-def _conclude(totals: Totals, shrunk_file: str | None, as_json: bool) -> None:
+def _conclude(totals: Totals, shrunk_file: Path | None, as_json: bool) -> None:
     if as_json:
         print_json(_as_document(totals))
     else:
         _print_totals(totals)
     if totals.failed and shrunk_file is not None:
-        _write_shrunk(totals.failed[0], Path(shrunk_file))
+        _write_shrunk(totals.failed[0], shrunk_file)
     sys.exit(1 if totals.failed else 0)
 
 
@@ -176,7 +176,7 @@ class _View(NamedTuple):
     has_trace: bool
     number: int | None
     all_of_it: bool
-    record: str | None
+    record: Path | None
     """Path of the run file to write."""
     as_json: bool
 
@@ -195,7 +195,7 @@ class _View(NamedTuple):
 
 def _run_one(plan: Plan, view: _View, command: str) -> NoReturn:
     """Run one simulation, print its outcome or trace, and exit."""
-    outcome = None if view.record is None else _recorded(plan, Path(view.record))
+    outcome = None if view.record is None else _recorded(plan, view.record)
     if view.has_trace and not view.as_json:
         outcome = _traced(plan, view)
     outcome = outcome or world_of(plan).run()
@@ -214,11 +214,8 @@ def _run_one(plan: Plan, view: _View, command: str) -> NoReturn:
 
 def _recorded(plan: Plan, path: Path) -> Outcome:
     """Run one simulation and write its run file."""
-    try:
-        with path.open("wb") as file:
-            return record_run(plan, file.write)
-    except OSError as error:
-        raise ConfigurationError(f"--record {path}: {error.strerror}") from error
+    with put_in_place(path, may_replace=True, mode=None, may_stream=True) as file:
+        return record_run(plan, file.write)
 
 
 def _traced(plan: Plan, view: _View) -> Outcome:
@@ -325,5 +322,6 @@ def _as_document(totals: Totals) -> dict[str, object]:
 def _write_shrunk(report: SeedReport, file: Path) -> None:
     verdict = report.verdict
     assert verdict is not None
-    file.write_bytes(encode_plan(shrink(report.plan, verdict.rule)))
+    with put_in_place(file, may_replace=True, mode=None, may_stream=True) as out:
+        out.write(encode_plan(shrink(report.plan, verdict.rule)))
     say(f"the smallest plan that breaks '{verdict.rule}': quorate sim --replay {file} --trace")

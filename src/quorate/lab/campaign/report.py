@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from quorate.host.writing import replace_file
 from quorate.lab.campaign.charts import Moment, seeds_over_time, shares
 from quorate.lab.campaign.observation import FileBranches, branches_of
 from quorate.lab.campaign.page import Column, Html, element, folded, joined, page, section, table
@@ -34,9 +34,7 @@ class Subject(NamedTuple):
 
 def write_report(path: Path, record: Record, subject: Subject) -> None:
     """Replace the report file atomically."""
-    partial = path.with_suffix(".html.new")
-    partial.write_text(render(record, subject), encoding="utf-8")
-    os.replace(partial, path)
+    replace_file(path, render(record, subject), None)
 
 
 def render(record: Record, subject: Subject) -> str:

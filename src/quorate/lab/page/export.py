@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from quorate.errors import ConfigurationError
+from quorate.host.writing import replace_file
 from quorate.lab.page.routes import routes_of
 from quorate.lab.page.server import static_files
 from quorate.lab.page.tour import SCENES
@@ -38,7 +39,7 @@ def export_tour(folder: Path) -> Path:
         if any(folder.iterdir()) and not (index.is_file() and RECORDED.encode() in index.read_bytes()):
             raise ConfigurationError(f"--export {folder}: it holds other files; name a new or empty folder")
         for name, content in written.items():
-            (folder / name).write_bytes(content)
+            replace_file(folder / name, content, None)
     except OSError as error:
         raise ConfigurationError(f"--export {folder}: {error.strerror}") from error
     return index

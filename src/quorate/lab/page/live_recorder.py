@@ -8,6 +8,7 @@ from threading import Event, Lock, Thread
 from typing import IO, Final
 
 from quorate.errors import ConfigurationError
+from quorate.host.writing import open_directly
 from quorate.lab.page.live import LiveCluster
 from quorate.lab.page.live_history import Holding, holding_at, with_changes
 from quorate.lab.run_file.lines import Line, encode_line
@@ -25,7 +26,7 @@ class LiveRecorder:
 
     def __init__(self, path: Path, cluster: LiveCluster) -> None:
         try:
-            self._file: IO[bytes] = path.open("wb")
+            self._file: IO[bytes] = open_directly(path)
         except OSError as error:
             raise ConfigurationError(f"--record {path}: {error.strerror}") from error
         self._cluster = cluster

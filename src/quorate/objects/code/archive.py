@@ -14,7 +14,8 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-from quorate.host.folder_sync import make_folder, write_durably
+from quorate.host.folder_sync import make_folder
+from quorate.host.writing import replace_file
 from quorate.objects.code.sources import is_whole, join, split, whole_source
 
 VERSIONS_FOLDER: Final = "versions"
@@ -67,7 +68,7 @@ def write_sources(folder: Path, sources: Iterable[bytes]) -> None:
         path = folder / file_name(source)
         if not path.exists() or path.read_bytes() != source:
             make_folder(folder)
-            write_durably(path, source, 0o666)
+            replace_file(path, source, None)
 
 
 def with_completions(module: Path, files: Mapping[str, bytes]) -> dict[str, bytes]:

@@ -15,7 +15,8 @@ from typing import Final
 
 from quorate.contract.hooks import unwrapped
 from quorate.folders.folder import ReplicaFolder
-from quorate.host.folder_sync import make_folder, write_durably
+from quorate.host.folder_sync import make_folder
+from quorate.host.writing import replace_file
 from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.disk_writer import RETRY_SECONDS, DiskWriter
 from quorate.runtime.disk.durability import Found, make_place, storage_of
@@ -96,7 +97,7 @@ class FileWatch:
                     continue
             wrong.append(path)
             try:
-                write_durably(path, data)
+                replace_file(path, data, 0o600)
             except OSError:
                 unwritten.append(path.name)
         self._unwritten = unwritten

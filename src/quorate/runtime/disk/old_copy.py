@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from quorate.errors import ConfigurationError
-from quorate.host.folder_sync import write_durably
+from quorate.host.writing import replace_file
 
 OLD_COPY_FILE: Final = "old-copy"
 
@@ -18,7 +18,7 @@ def mark_old_copy(storage: Path, checkpoint: int) -> None:
     """Record that the replica had signed *checkpoint*, which its storage lacked. Raises ConfigurationError."""
     if not read_old_copy(storage):
         try:
-            write_durably(storage / OLD_COPY_FILE, b"%d\n" % checkpoint)
+            replace_file(storage / OLD_COPY_FILE, b"%d\n" % checkpoint, 0o600)
         except OSError as error:
             raise _refusal(storage, f"written ({error.strerror})") from error
 

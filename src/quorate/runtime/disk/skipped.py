@@ -11,9 +11,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from quorate.auth.files import read_text, replace_file
+from quorate.auth.files import read_text
 from quorate.errors import ConfigurationError
 from quorate.host.folder_sync import sync_folder
+from quorate.host.writing import replace_file
 from quorate.messages.skips import Skip, merged
 
 FILE: Final = "skipped"

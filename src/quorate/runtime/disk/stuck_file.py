@@ -7,9 +7,9 @@ from typing import Final
 
 import msgspec
 
-from quorate.auth.files import replace_file
 from quorate.errors import ConfigurationError
 from quorate.host.folder_sync import sync_folder
+from quorate.host.writing import replace_file
 from quorate.messages.skips import StuckRecord, merged
 from quorate.runtime.disk.skipped import Batch, read_skipped, write_skipped
 

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from quorate import native
-from quorate.auth.files import replace_file
 from quorate.contract.hooks import hooks_of, unwrapped
 from quorate.core.ports import Service
 from quorate.core.replica import Replica
 from quorate.core.tables import encode_snapshot
 from quorate.folders.folder import ReplicaFolder
+from quorate.host.writing import replace_file
 from quorate.messages.batch_report import BatchReport
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord

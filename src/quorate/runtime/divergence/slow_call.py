@@ -9,8 +9,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from quorate.auth.files import replace_file
 from quorate.config import ClusterConfiguration
+from quorate.host.writing import replace_file
 from quorate.runtime.disk.attempts import read_notes
 from quorate.runtime.divergence.reports import TICK, title_of
 from quorate.services.registry import has_classes
