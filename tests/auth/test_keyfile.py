@@ -153,10 +153,28 @@ def test_a_passphrase_file_is_one_line(tmp_path: Path, content: str, passphrase:
     assert read_passphrase(written(tmp_path / "passphrase", content)) == passphrase
 
 
+SAVED = ["\ufeffcorrect horse\r\n\r\n", "correct horse\n  \n", "correct horse \n"]
+
+
+@pytest.mark.parametrize("content", SAVED)
+def test_an_editor_does_not_change_a_passphrase(tmp_path: Path, content: str) -> None:
+    saved, seed, salt = read_passphrase(written(tmp_path / "passphrase", content)), bytes(range(32)), bytes(16)
+    assert read_seed(written(tmp_path / "one", render_key(seed, saved, salt)), says("correct horse")) == seed
+    assert read_seed(written(tmp_path / "two", render_key(seed, "correct horse", salt)), says(saved)) == seed
+
+
+def test_a_key_that_was_encrypted_with_the_raw_text_opens(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as as_in_0_6:
+        as_in_0_6.setattr("quorate.auth.keyfile._trimmed", str)
+        key = written(tmp_path / "key", render_key(bytes(range(32)), "\ufeffcorrect horse\n  ", bytes(16)))
+    saved = read_passphrase(written(tmp_path / "passphrase", "\ufeffcorrect horse\r\n  \r\n"))
+    assert read_seed(key, says(saved)) == bytes(range(32))
+
+
 def test_a_passphrase_file_is_refused_when_it_is_open_empty_or_missing(tmp_path: Path) -> None:
     with pytest.raises(ConfigurationError, match="chmod 600"):
         read_passphrase(written(tmp_path / "open", "secret", 0o644))
     with pytest.raises(ConfigurationError, match="is empty"):
-        read_passphrase(written(tmp_path / "empty", "\n"))
+        read_passphrase(written(tmp_path / "empty", "\ufeff\r\n"))
     with pytest.raises(ConfigurationError, match="cannot be read"):
         read_passphrase(tmp_path / "missing")

@@ -10,11 +10,11 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.main import cli
+from quorate.errors import ConfigurationError
 from quorate.host.writing import put_in_place, replace_file
 from support.needs import need_root
 
 USER = 10002
-from quorate.errors import ConfigurationError
 
 
 @pytest.fixture(params=["links", "no links"])

@@ -7,11 +7,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from quorate.auth.files import read_text
 from quorate.auth.keyfile import PassphraseSource
 from quorate.auth.keys import KeyPair
 from quorate.config import ClientEntry, ClusterConfiguration
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLIENT_FOLDER, client_folder_of, identify, load_client, replica_folders
+from quorate.host.writing import replace_file
 from quorate.runtime.health.monitors import MONITORS_FILE, line_for
 
 LINE_FILE: Final = "monitor"
@@ -59,10 +61,9 @@ def _present(folders: list[Path]) -> list[Path]:
 
 def _append(path: Path, line: str) -> None:
     try:
-        with path.open("a+", encoding="utf-8", errors="replace") as file:
-            file.seek(0)
-            text = file.read()
-            if line not in text.splitlines():
-                file.write(("\n" if text and not text.endswith("\n") else "") + f"{line}\n")
+        text = read_text(path, "remove it", errors="surrogateescape") if path.exists() else ""
+        if line not in text.splitlines():
+            text += ("\n" if text and not text.endswith("\n") else "") + f"{line}\n"
+            replace_file(path, text.encode(errors="surrogateescape"), None)
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be written: {error.strerror}; add this line to it: {line}") from error

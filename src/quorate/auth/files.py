@@ -27,15 +27,15 @@ def write_new(path: Path, text: str, mode: int) -> None:
     replace_file(path, text, mode, may_replace=False)
 
 
-def read_text(path: Path, remedy: str) -> str:
-    """Read a UTF-8 file, dropping any byte-order mark. Raises OSError, or ConfigurationError with *remedy* if it is not
-    text."""
+def read_text(path: Path, remedy: str, encoding: str = "utf-8-sig", errors: str = "strict") -> str:
+    """Read a file that people edit: UTF-8, by default without its byte-order mark. Raises OSError, or
+    ConfigurationError with *remedy* if it is not text."""
     content = path.read_bytes()
     start = content[:2]
     if start in _UTF_16_MARKS or start.count(0) == 1:  # in UTF-16 each Latin letter has one zero byte
         raise ConfigurationError(f"{path} was saved as UTF-16; save it as UTF-8")
     try:
-        text = content.decode("utf-8-sig")
+        text = content.decode(encoding, errors)
     except UnicodeDecodeError as error:
         line = content.count(b"\n", 0, error.start) + 1
         raise ConfigurationError(f"{path}, line {line}, is not UTF-8; save the file as UTF-8, or {remedy}") from None

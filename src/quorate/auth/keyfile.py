@@ -11,6 +11,7 @@ import os
 import stat
 import tomllib
 from collections.abc import Callable
+from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 from typing import Annotated, Final, Literal
@@ -60,7 +61,7 @@ def render_key(seed: bytes, passphrase: str | None, salt: bytes) -> str:
     """The text of a file for *seed*. It is encrypted if there is a passphrase."""
     if passphrase is None:
         return seed.hex() + "\n"
-    box = nacl.secret.SecretBox(_derive(passphrase, salt, _OPERATIONS, _MEMORY_BYTES)).encrypt(seed)
+    box = nacl.secret.SecretBox(_derive(_trimmed(passphrase), salt, _OPERATIONS, _MEMORY_BYTES)).encrypt(seed)
     content = _EncryptedKey("argon2id", _OPERATIONS, _MEMORY_BYTES, salt.hex(), "secretbox", bytes(box).hex())
     return _HEADER + tomli_w.dumps({"format": content.format} | msgspec.structs.asdict(content))
 
@@ -78,20 +79,25 @@ def read_seed(path: Path, passphrase_of: PassphraseSource | None = None) -> byte
             ) from None
     content = _parse(path, text)
     passphrase = (passphrase_of or passphrase_of_environment)(path)
-    try:
-        key = _derive(passphrase, bytes.fromhex(content.salt), content.operations, content.memory_bytes)
-    except nacl.exceptions.RuntimeError:
-        raise ConfigurationError(
-            f"{path} cannot be opened: making the key of a passphrase takes {content.memory_bytes >> 20} MiB of "
-            "memory, which cannot be had; free some, or raise the limit of this process"
-        ) from None
-    try:
-        return _checked(nacl.secret.SecretBox(key).decrypt(bytes.fromhex(content.box)))
-    except (nacl.exceptions.CryptoError, ValueError):
-        raise ConfigurationError(
-            f"{path} does not open with this passphrase: give the one that it was encrypted with; if that is the one, "
-            "the file is damaged: restore its copy"
-        ) from None
+    for text in dict.fromkeys((_trimmed(passphrase), passphrase)):  # until 0.6, keys were encrypted with the raw text
+        try:
+            key = _derive(text, bytes.fromhex(content.salt), content.operations, content.memory_bytes)
+        except nacl.exceptions.RuntimeError:
+            raise ConfigurationError(
+                f"{path} cannot be opened: making the key of a passphrase takes {content.memory_bytes >> 20} MiB of "
+                "memory, which cannot be had; free some, or raise the limit of this process"
+            ) from None
+        with suppress(nacl.exceptions.CryptoError, ValueError):
+            return _checked(nacl.secret.SecretBox(key).decrypt(bytes.fromhex(content.box)))
+    raise ConfigurationError(
+        f"{path} does not open with this passphrase: give the one that it was encrypted with; if that is the one, "
+        "the file is damaged: restore its copy"
+    )
+
+
+def _trimmed(passphrase: str) -> str:
+    """Drop what editors add unseen: a byte order mark, and white space at both ends."""
+    return passphrase.removeprefix("\N{BYTE ORDER MARK}").strip()
 
 
 def is_encrypted(path: Path) -> bool:
@@ -130,15 +136,13 @@ def passphrase_of_environment(path: Path) -> str:
 
 
 def read_passphrase(path: Path) -> str:
-    """Read a passphrase from a file, without the trailing newline."""
+    """Read a passphrase from a file, without the trailing newline. A byte order mark stays, for older keys."""
     try:
-        passphrase = path.read_text(encoding="utf-8").rstrip("\r\n")
+        passphrase = read_text(path, "name another file", encoding="utf-8").rstrip("\r\n")
         refuse_open_file(path)
-    except UnicodeDecodeError:
-        raise ConfigurationError(f"{path} is not text; a passphrase is a line of text") from None
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror}; name a file with the passphrase") from None
-    if not passphrase:
+    if not _trimmed(passphrase):
         raise ConfigurationError(f"{path} is empty; write the passphrase into it")
     return passphrase
 

@@ -7,7 +7,6 @@ import asyncio
 import logging
 import os
 import re
-from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
 from functools import partial
@@ -21,6 +20,7 @@ from quorate import features
 from quorate.address import Address
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.monitors import load_requester
+from quorate.auth.files import read_text
 from quorate.auth.keyfile import refuse_open_file
 from quorate.cli.common.directory import (
     ClusterCommand,
@@ -216,13 +216,13 @@ def read_password(folder: Path, name: str = PASSWORD_FILE) -> bytes | None:
     """Return the first line of the password file in a client's folder, or None if there is no such file."""
     path = password_path(folder, name)
     try:
-        content = path.read_bytes()
+        content = read_text(path, "remove it", errors="surrogateescape").encode(errors="surrogateescape")
     except FileNotFoundError:
         return None
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror}") from error
     refuse_open_file(path)
-    password, *others = content.removeprefix(BOM_UTF8).splitlines() or [b""]
+    password, *others = content.splitlines() or [b""]
     if (fault := _fault_of_password(password, has_more_lines=any(map(bytes.strip, others)))) is not None:
         raise ConfigurationError(f"{path} {fault}")
     return password
@@ -233,8 +233,6 @@ def _fault_of_password(line: bytes, *, has_more_lines: bool) -> str | None:
     text = line.decode(errors="replace")
     if not line:
         return "has an empty first line: write the password there, or remove the file"
-    if line.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):
-        return "is in UTF-16: save it as UTF-8"
     if text != text.strip():
         return "has white space around the password in its first line: remove that"
     if text.startswith(("#", ";", "//")) and (has_more_lines or " " in text):

@@ -124,13 +124,22 @@ def test_what_cannot_be_done_is_explained(command: str, hint: str) -> None:
     assert hint in result.output
 
 
+def test_a_play_may_be_saved_on_windows(tmp_path: Path) -> None:
+    script, file = "# Mine\nask a write x 1\nrun 20\n", tmp_path / "mine.txt"
+    file.write_text(script)
+    clean = play(str(file)).output
+    file.write_text(script + "\n", "utf-8-sig", newline="\r\n")
+    assert play(str(file)).output == clean
+    assert play(said="\ufeffrun 1").exit_code == 0
+
+
 def test_a_file_is_named_with_the_line_that_is_wrong(tmp_path: Path) -> None:
     file = tmp_path / "mine.txt"
     file.write_text("# Mine\n\ncrash 1\nrun\n")
     assert f"{file}, line 4: run: something is missing; say run 20" in play(str(file)).output
     assert "did you mean figure-1?" in play("figure1").output
     file.write_bytes(b"\xff\xfe")
-    assert "is not a script: it is not text" in play(str(file)).output
+    assert "as UTF-8" in play(str(file)).output
     assert play("figure-1", "--svg", str(tmp_path / "none" / "a.svg")).exit_code == 2
 
 

@@ -72,7 +72,8 @@ def test_the_life_of_one_sequence_number(tmp_path: Path) -> None:
     settings = Settings(request_authentication="mac", read_only_path=False, tentative_execution=False)
     network, client = NetworkPlan(1000, 1), ClientPlan(1, think=0)
     file = tmp_path / "plan.json"
-    file.write_bytes(encode_plan(Plan(0, "small", 4, settings, network, (client,), safety=20_000)))
+    plan = encode_plan(Plan(0, "small", 4, settings, network, (client,), safety=20_000)).decode()
+    file.write_text(plan + "\n\n", "utf-8-sig", newline="\r\n")  # as saved on Windows
 
     result = sim("--replay", str(file), "--trace", "--number", "2")
 

@@ -11,6 +11,7 @@ from typing import Final
 
 import click
 
+from quorate.auth.files import read_text
 from quorate.cli.common.options import OutputFile
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.errors import ConfigurationError
@@ -80,15 +81,13 @@ def _read(name: str) -> str:
     if name in plays.ORDER:
         return plays.script_of(name)
     try:
-        return Path(name).read_text(encoding="utf-8")
+        return read_text(Path(name), "name a script")
     except FileNotFoundError:
         alike = get_close_matches(name, plays.ORDER, n=1)
         hint = f"did you mean {alike[0]}?" if alike else "`quorate play --list` names the plays"
         raise ConfigurationError(f"{name}: there is no such play, and no such file; {hint}") from None
     except OSError as error:
         raise ConfigurationError(f"{name} cannot be read: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise ConfigurationError(f"{name} is not a script: it is not text") from None
 
 
 def _print_play(stage: Stage, blocks: Iterator[list[Played]]) -> None:
@@ -146,7 +145,7 @@ def _lines(is_person: bool) -> Iterator[str]:
     """Yield the non-empty lines of standard input."""
     while True:
         try:
-            line = input(PROMPT if is_person else "").strip()
+            line = input(PROMPT if is_person else "").removeprefix("\N{BYTE ORDER MARK}").strip()
         except EOFError:
             return
         if line:

@@ -12,6 +12,7 @@ import msgspec
 from click.core import ParameterSource
 from rich.progress import Progress
 
+from quorate.auth.files import read_text
 from quorate.cli.common.options import OutputFile
 from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
@@ -165,7 +166,7 @@ def _replay(file: str, rules: RulesName, view: _View) -> NoReturn:
 
 def _read_plan(file: str) -> Plan:
     try:
-        return decode_plan(Path(file).read_bytes())
+        return decode_plan(read_text(Path(file), "name a plan").encode())
     except msgspec.DecodeError as error:
         raise ConfigurationError(f"{file} is not a plan: {error}") from None
 

@@ -14,6 +14,8 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
+from quorate.auth.files import read_text
+from quorate.errors import ConfigurationError
 from quorate.messages.access import CLIENT_NAME
 from quorate.messages.reasons import Code
 from quorate.messages.report import Report
@@ -58,16 +60,17 @@ class Monitors:
 def _read(path: Path) -> tuple[dict[bytes, str], str | None]:
     """Parse the monitors file. Return the names by public key, and a description of any problem with the file."""
     try:
-        with path.open("rb") as file:
-            content = file.read(_FILE_BYTES_MAX + 1)
+        if path.stat().st_size > _FILE_BYTES_MAX:
+            return {}, f"has more than {_FILE_BYTES_MAX} bytes; remove some lines"
+        content = read_text(path, "remove it", errors="replace")  # a comment in Latin-1 shuts out nobody
     except FileNotFoundError:
         return {}, None
     except OSError as error:
         return {}, f"cannot be read: {error.strerror}; let the replica's user read it"
-    if len(content) > _FILE_BYTES_MAX:
-        return {}, f"has more than {_FILE_BYTES_MAX} bytes; remove some lines"
+    except ConfigurationError as error:
+        return {}, str(error).removeprefix(f"{path} ")
     names, complaint = {}, None
-    for number, line in enumerate(content.decode("utf-8-sig", "replace").splitlines(), start=1):
+    for number, line in enumerate(content.splitlines(), start=1):
         text = line.partition("#")[0].strip()
         if (match := _LINE.fullmatch(text)) and re.match(CLIENT_NAME, match[2]):
             names[bytes.fromhex(match[1])] = match[2]
