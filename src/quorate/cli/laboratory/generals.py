@@ -16,6 +16,7 @@ from rich.text import Text
 from quorate.cli.common.options import OutputFile
 from quorate.cli.common.output import print_json, print_trimmed, say, terminal_width
 from quorate.cli.laboratory.quiz import quiz
+from quorate.errors import ConfigurationError
 from quorate.exit_codes import ExitCode
 from quorate.generals import (
     ATTACK,
@@ -83,6 +84,8 @@ class _Generals(click.Group):
             return super().invoke(ctx)
         except GeneralsError as error:
             raise BadInput(str(error)) from error
+        except ConfigurationError as error:
+            raise BadInput(f"{error}.") from error
 
 
 class _Output(NamedTuple):
