@@ -60,9 +60,10 @@ services:
   replica-2: {<<: *replica, volumes: ["replica-2:/data"]}
   replica-3: {<<: *replica, volumes: ["replica-3:/data"]}
 
+  # It does without TLS because its traffic stays on this machine.
   gateway:
     <<: *member
-    command: [gateway, redis, /data, --listen, "0.0.0.0:6379", --metrics, "0.0.0.0:9710", --wait, "60"]
+    command: [gateway, redis, /data, --listen, "0.0.0.0:6379", --allow-plaintext, --metrics, "0.0.0.0:9710", --wait, "60"]
     ports: ["127.0.0.1:6379:6379"]
     volumes: ["application:/data"]
 

@@ -40,6 +40,7 @@ class Address(NamedTuple):
 def is_loopback(host: str) -> bool:
     """Whether a host is this machine, whatever DNS says."""
     try:
-        return ip_address(host).is_loopback
+        address = ip_address(host)
     except ValueError:
         return host.lower() == "localhost"
+    return (getattr(address, "ipv4_mapped", None) or address).is_loopback

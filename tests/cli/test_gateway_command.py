@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import subprocess
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
@@ -12,12 +13,14 @@ import pytest
 from click.testing import CliRunner, Result
 from msgspec.structs import replace
 
-from quorate.cli.gateway import _limits, follow_passwords, other_users, read_password
+from quorate.address import Address
+from quorate.cli.gateway import _limits, check_exposure, follow_passwords, other_users, read_password
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
 from quorate.folders.folder import ClusterFolder, create_client, create_cluster
 from quorate.redis.gateway import User
 from quorate.redis.gateway.users import DEFAULT, Users
+from quorate.services.registry import SHORT_NAMES
 from support.deadlines import scaled
 
 
@@ -130,21 +133,22 @@ def test_a_client_of_another_cluster(cluster_folder: ClusterFolder, tmp_path: Pa
     assert "belongs to another cluster" in result.output
 
 
-def test_users_without_a_password_for_who_is_none_of_them(cluster_folder: ClusterFolder, tmp_path: Path) -> None:
-    """Whoever leaves AUTH out, or sends RESET, is still the administrator: the gateway says so when it starts."""
-    shop = add_client(tmp_path / "shop", cluster_folder)
-    client = cluster_folder.client()
-    options = (str(client), "--client", f"shop={shop}")
-    with closing(socket.create_server(("127.0.0.1", 0))) as taken:
-        options += ("--listen", f"127.0.0.1:{taken.getsockname()[1]}")
-        warned = gateway(*options)
-        (client / "redis.password").write_text("main")
-        (client / "redis.password").chmod(0o600)
-        silent = gateway(*options)
+@pytest.mark.parametrize(("protocol", "file"), [("redis", "redis.password"), ("http", "http.token")])
+@pytest.mark.parametrize("host", ["0.0.0.0", "[::]", "[::ffff:0.0.0.0]", "gateway.test"])
+def test_beyond_loopback_a_gateway_needs_a_secret_and_tls(tmp_path: Path, protocol: str, file: str, host: str) -> None:
+    service = {"redis": "redis", "http": SHORT_NAMES["objects"]}[protocol]
+    client = create_cluster(tmp_path / "it's new", [("127.0.0.1", 7100)], service, Settings()).client()
+    words = ["gateway", protocol, str(client), "--listen", f"{host}:7000"]
 
-    assert f"has all rights of the client in {client}" in warned.output
-    assert f"> {client / 'redis.password'})" in warned.output
-    assert "warning" not in silent.output
+    refused = CliRunner().invoke(cli, [*words, "--allow-plaintext"])
+    assert (refused.exit_code, (client / file).exists()) == (2, False)
+    subprocess.run(refused.output.partition("run: ")[2], shell=True, check=True)
+    assert len(read_password(client, file)) == 32
+
+    refused = CliRunner().invoke(cli, words)
+    assert refused.exit_code == 2
+    assert "--tls-cert and --tls-key, or accept that with --allow-plaintext" in refused.output
+    check_exposure(Address(host, 7000), client, file, has_tls=True, allow_plaintext=False)
 
 
 class Unasked:

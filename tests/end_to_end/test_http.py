@@ -420,7 +420,9 @@ def test_a_stalled_upload_gives_its_share_back(web, monkeypatch):
     async def run():
         async with (
             quorate.connect("data", wait_seconds=0) as cluster,
-            httpx.AsyncClient(transport=httpx.ASGITransport(Gateway(cluster)), base_url="http://localhost") as client,
+            httpx.AsyncClient(
+                transport=httpx.ASGITransport(Gateway(cluster, authenticate=False)), base_url="http://localhost"
+            ) as client,
         ):
             for body, status in ((stall(), 400), (b"{}".ljust(101), 503), (b"{}".ljust(100), 200)):
                 assert (await client.post("/Purse/a/echo", content=body, headers=JSON)).status_code == status

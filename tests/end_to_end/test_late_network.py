@@ -86,7 +86,9 @@ def test_processes_wait_for_their_name_their_address_and_their_cluster(network, 
     network.create(1, service)
     network.hosts.write_text("10.0.0.2 gateway.test\n")
     network.start("replica", "replica c/replica-0 --metrics 10.0.0.2:9710")
-    network.start("gateway", f"gateway {protocol} c/client --listen gateway.test:7000")
+    network.run("sh", "-c", "umask 077; echo secret > c/client/redis.password")
+    options = "--allow-plaintext" if protocol == "redis" else ""
+    network.start("gateway", f"gateway {protocol} c/client --listen gateway.test:7000 {options}")
     for name in ("replica", "gateway"):
         network.expect(name, "does not have the address 10.0.0.2")
 
@@ -97,6 +99,28 @@ def test_processes_wait_for_their_name_their_address_and_their_cluster(network, 
     network.hosts.write_text("127.0.0.1 node0.test\n")
     network.expect("gateway", "protocol at")
     assert json.loads(network.run(*QUORATE, "status", "c", "--json"))["healthy"]
+
+
+def test_up_serves_other_addresses_only_with_a_password_and_the_flag(network):
+    network.create(1)
+    network.hosts.write_text("127.0.0.1 node0.test\n")
+    network.run("ip", "address", "add", "10.0.0.2/32", "dev", "lo")
+    up = "up c --no-metrics --redis 0.0.0.0:6379"
+    assert network.start("open", f"{up} --allow-plaintext").wait(scaled(20)) == 2
+    network.run("sh", "-c", (network.folder / "open.log").read_text().partition("run: ")[2])
+    assert network.start("clear", up).wait(scaled(20)) == 2
+    network.expect("clear", "--allow-plaintext")
+
+    network.start("up", f"{up} --allow-plaintext")
+    network.expect("up", "the gateway is up")
+    password = (network.folder / "c/client/redis.password").read_text().strip()
+    program = f"""
+import socket
+with socket.create_connection(("10.0.0.2", 6379)) as connection:
+    connection.sendall(b"FLUSHALL\\nAUTH {password}\\nINCR n\\nQUIT\\n")
+    print(*(line.split()[0] for line in connection.makefile()))
+"""
+    assert network.run(sys.executable, "-c", program) == "-NOAUTH +OK :1 +OK\n"
 
 
 def test_a_replica_votes_before_it_has_the_address_for_its_metrics(network):

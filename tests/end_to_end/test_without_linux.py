@@ -6,6 +6,7 @@ import subprocess
 import sys
 
 import pytest
+import redis
 
 from support.clusters import eventually, is_alive, run_quorate
 from support.without_linux import hide_linux_from_children
@@ -59,7 +60,11 @@ def test_the_names_are_gone():
 
 def test_redis_survives_its_primary_and_ends_with_up(start_cluster):
     cluster = start_cluster(with_metrics=True).wait_until_up()
-    with cluster.redis() as client:
+    with cluster.redis() as client, pytest.raises(redis.ResponseError, match="DENIED") as refusal:
+        client.ping()  # only Linux tells which user has connected
+    subprocess.run(str(refusal.value).partition("run: ")[2], shell=True, check=True)
+    eventually(lambda: "password-changed" in cluster.output, "the password")
+    with cluster.redis(password=(cluster.directory / "client/redis.password").read_text().strip()) as client:
         assert [client.incr("hits") for _ in range(150)][-1] == 150  # past a checkpoint
         assert client.info()["gateway_memory_peak"] > 0
         status = json.loads(run_quorate("status", str(cluster.directory), "--json").stdout)

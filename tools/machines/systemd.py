@@ -19,7 +19,8 @@ After=quorate-gateway.service quorate-mount@photos.service
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=sh -c 'redis-cli incr boots >>/mnt/photos/boots'
+WorkingDirectory=/var/lib/quorate-gateway/client
+ExecStart=sh -c 'REDISCLI_AUTH=$$(cat redis.password) redis-cli incr boots >>/mnt/photos/boots'
 [Install]
 WantedBy=multi-user.target
 """

@@ -24,6 +24,8 @@ class Listener(NamedTuple):
     gateway: Gateway
     host: str
     port: int
+    options: tuple[str, ...] = ()
+    """Further options of the gateway's command."""
 
     def __str__(self) -> str:
         return str(Address(self.host, self.port))

@@ -379,7 +379,7 @@ class Supervisor:
         command = own_name()
         directory, client = shlex.quote(str(self._cluster.path)), shlex.quote(str(self._cluster.client()))
         if self._listener is not None:
-            gateway, host, port = self._listener
+            gateway, host, port, _ = self._listener
             yield from gateway.examples(host, port, f"{command} invoke {client} --")
         yield from describe(self._service).examples(command, client)
         if has_classes(self._service):
@@ -512,7 +512,7 @@ class Supervisor:
     def _gateway_arguments(self) -> list[str]:
         assert self._listener is not None
         name = self._listener.gateway.name or self._service
-        return ["gateway", name, str(self._cluster.client()), "--listen", str(self._listener)]
+        return ["gateway", name, str(self._cluster.client()), "--listen", str(self._listener), *self._listener.options]
 
 
 def describe_failed_switch(report: Health, error: QuorateError) -> str:

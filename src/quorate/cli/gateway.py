@@ -7,6 +7,7 @@ import asyncio
 import logging
 import os
 import re
+import shlex
 from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
 from functools import partial
@@ -17,7 +18,7 @@ import click
 import uvloop
 
 from quorate import features
-from quorate.address import Address
+from quorate.address import Address, is_loopback
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.monitors import load_requester
 from quorate.auth.files import read_text
@@ -29,7 +30,7 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of, tls_options
 from quorate.cli.common.metrics import gateway_metrics, metrics_option
 from quorate.cli.common.native_notice import log_if_native_is_missing
-from quorate.cli.common.options import Seconds, log_level_option
+from quorate.cli.common.options import Seconds, log_level_option, plaintext_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.startup import Startup, transient_errors_as_failures, wait_option
@@ -41,6 +42,7 @@ from quorate.errors import ConfigurationError, RequestFailed
 from quorate.folders.folder import CLIENT_FOLDER, CLUSTER_FILE
 from quorate.local.addresses import LOOPBACK
 from quorate.monitor.service_manager import notify
+from quorate.redis import PASSWORD_FILE
 from quorate.redis.engine.catalogue import SINCE_7_4
 from quorate.redis.engine.limits import LONGEST_STRING_BY_DEFAULT, limits_for
 from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
@@ -53,8 +55,6 @@ from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import HTTP_GATEWAY, Gateway, descriptions, gateway_name, need_service, resolve
 
 REDIS: Final = "redis"
-PASSWORD_FILE: Final = "redis.password"
-"""The file in a client's folder with the password for Redis users."""
 _SETTING_SECONDS: Final = 5.0
 """Maximum wait at startup to read the cluster's proto-max-bulk-len. The default applies until it is read."""
 PASSWORD_SECONDS: Final = 2.0
@@ -107,6 +107,7 @@ def gateway() -> None:
 )
 @wait_option
 @tls_options("rediss")
+@plaintext_option
 @click.option("--json", "as_json", is_flag=True, help="Print the listening address as JSON.")
 @metrics_option
 @log_level_option()
@@ -121,15 +122,17 @@ def redis(
     tls_cert: Path | None,
     tls_key: Path | None,
     tls_ca: Path | None,
+    allow_plaintext: bool,
     as_json: bool,
     metrics: Address | None,
     log_level: str,
 ) -> None:
     """Serve Redis clients (RESP2 and RESP3) until Ctrl-C or SIGTERM.
 
-    DIRECTORY has the gateway's credentials: a client's folder, or the cluster's. Whoever reaches the address may do
-    what this client may, unless its folder has a file redis.password: then AUTH is required. With --client, AUTH NAME
-    PASSWORD chooses another client of the cluster (`quorate client add` makes their folders).
+    DIRECTORY has the gateway's credentials: a client's folder, or the cluster's. Callers have that client's rights. If
+    its folder has a file redis.password, they must send that with AUTH. Otherwise the gateway listens only on loopback,
+    and serves only its own user. With --client, AUTH NAME PASSWORD chooses another client of the cluster (`quorate
+    client add` makes their folders).
 
     \b
     Example:  quorate gateway redis quorate-data/client --listen 127.0.0.1:6380
@@ -141,9 +144,9 @@ def redis(
               quorate gateway redis quorate-data/client --client shop=shop --client reports=reports
 
     \b
-    With TLS, for clients on other machines:
+    For clients on other machines, with a password and TLS:
               quorate gateway redis shop --listen 0.0.0.0:6379 --tls-cert gateway.pem --tls-key gateway.key
-              redis-cli --tls --cacert ca.pem -h gateway.example ping
+              redis-cli --tls --cacert ca.pem -h gateway.example --askpass ping
 
     Exit codes: 0 stopped by a signal; 1 --wait has run out, or another temporary error; 2 an option or the folder is
     wrong, or the port is taken.
@@ -155,8 +158,8 @@ def redis(
     _, configuration = load_requester(directory, ask_passphrase)
     others = other_users(clients, configuration)
     need_service(directory, configuration.service, REDIS, "a Redis gateway")
-    if others and read_password(directory) is None:
-        warn_of_open_default(directory, listen)
+    has_tls = certificate is not None
+    check_exposure(Address(host, port), directory, PASSWORD_FILE, has_tls=has_tls, allow_plaintext=allow_plaintext)
     listener = _Listener(
         host, port, _limits(configuration, timeout), patience, as_json, _facts(configuration), certificate
     )
@@ -189,8 +192,8 @@ def other_users(clients: tuple[str, ...], configuration: ClusterConfiguration) -
             raise ConfigurationError(f"--client {client}: {folder} belongs to another cluster or incarnation")
         if read_password(Path(folder)) is None:
             raise ConfigurationError(
-                f"{Path(folder) / PASSWORD_FILE} does not exist: write the password for AUTH {name} into it, for "
-                f"example with: (umask 077; openssl rand -hex 16 > {Path(folder) / PASSWORD_FILE})"
+                f"{Path(folder) / PASSWORD_FILE} does not exist: write the password for AUTH {name} into it. "
+                + how_to_make(Path(folder))
             )
         folders[os.fsencode(name)] = Path(folder)
     return folders
@@ -202,14 +205,25 @@ def password_path(folder: Path, name: str = PASSWORD_FILE) -> Path:
     return inside / name
 
 
-def warn_of_open_default(directory: Path, listen: str) -> None:
-    """Warn if --client is used to separate users, but `default` has no password, so that anybody can use it."""
-    path = password_path(directory)
-    click.echo(
-        f"warning: whoever connects to {listen} and gives no password has all rights of the client in {directory}. "
-        f"To ask everybody for a password, run: (umask 077; openssl rand -hex 16 > {path})",
-        err=True,
-    )
+def how_to_make(folder: Path, name: str = PASSWORD_FILE) -> str:
+    """The instruction for making the file with a password or token."""
+    path = shlex.quote(str(password_path(folder, name).absolute()))
+    return f"As the gateway's user, run: (umask 077; openssl rand -hex 16 > {path})"
+
+
+def check_exposure(address: Address, folder: Path, name: str, *, has_tls: bool, allow_plaintext: bool) -> None:
+    """Refuse an address beyond loopback, unless the gateway has the secret *name*, and TLS or leave to do without."""
+    if is_loopback(address.host):
+        return
+    if read_password(folder, name) is None:
+        raise ConfigurationError(
+            f"other machines may reach {address}, so the gateway needs the file {name}. {how_to_make(folder, name)}"
+        )
+    if not (has_tls or allow_plaintext):
+        raise ConfigurationError(
+            f"at {address}, the secret in {name} and all data would cross the network unencrypted: start the gateway "
+            "with `quorate gateway` and its --tls-cert and --tls-key, or accept that with --allow-plaintext"
+        )
 
 
 def read_password(folder: Path, name: str = PASSWORD_FILE) -> bytes | None:
@@ -286,6 +300,7 @@ async def _serve(listener: _Listener, directory: Path, others: dict[bytes, Path]
             cluster=listener.cluster,
             tls=None if listener.certificate is None else listener.certificate.context,
         )
+        server.roster.remedy = how_to_make(directory)
         folders = {DEFAULT: directory, **others}
         following = [asyncio.create_task(follow_passwords(server.roster.users, folders))]
         following.append(asyncio.create_task(_follow_cluster(client, server)))
@@ -321,7 +336,7 @@ async def follow_password(
 ) -> None:
     """Poll a password file, and call *change* with each new password.
 
-    If the file is gone or cannot be used, nothing changes. Otherwise a mistake would open the gateway to everybody.
+    If the file is gone or cannot be used, nothing changes. Otherwise a mistake would take the password away.
     """
     log, shown, complaint = logging.getLogger("quorate"), user.decode(errors="backslashreplace"), ""
     while True:

@@ -7,36 +7,34 @@ import socket
 from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Final
 
 import click
 import uvloop
 
-from quorate.address import Address, is_loopback
+from quorate.address import Address
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of, tls_options
 from quorate.cli.common.metrics import gateway_metrics, metrics_option
 from quorate.cli.common.native_notice import log_if_native_is_missing
-from quorate.cli.common.options import Seconds, log_level_option
+from quorate.cli.common.options import Seconds, log_level_option, plaintext_option
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.startup import Startup, transient_errors_as_failures, wait_option
 from quorate.cli.gateway import (
     PASSWORD_SECONDS,
     announce,
+    check_exposure,
     follow_certificate,
     follow_password,
-    password_path,
+    how_to_make,
     read_password,
 )
 from quorate.errors import ConfigurationError
 from quorate.host.system import allow_open_files
 from quorate.local.addresses import LOOPBACK
 from quorate.runtime.telemetry import configure_logging
-from quorate.services.registry import HTTP_GATEWAY, has_classes
-
-TOKEN_FILE: Final = "http.token"
+from quorate.services.registry import HTTP_GATEWAY, TOKEN_FILE, has_classes
 
 
 @click.command(cls=ClusterCommand)
@@ -45,6 +43,7 @@ TOKEN_FILE: Final = "http.token"
 @click.option("--timeout", default=30.0, show_default=True, type=Seconds(), help="Seconds that a call may wait.")
 @wait_option
 @tls_options("https")
+@plaintext_option
 @click.option("--json", "as_json", is_flag=True, help="Print the listening address as JSON.")
 @metrics_option
 @log_level_option()
@@ -55,6 +54,7 @@ def http(
     listen: str,
     timeout: float,
     patience: float,
+    allow_plaintext: bool,
     as_json: bool,
     metrics: Address | None,
     log_level: str,
@@ -63,7 +63,8 @@ def http(
     """Serve replicated classes over HTTP and JSON until Ctrl-C or SIGTERM.
 
     DIRECTORY is a client's folder, or the cluster's. Callers have that client's rights. If its folder has a file
-    http.token, they must send that as a bearer token. Any address but loopback needs one.
+    http.token, they must send that as a bearer token. Otherwise the gateway listens only on loopback, and serves only
+    its own user.
 
     \b
     Example:  quorate gateway http bank-data/client
@@ -77,6 +78,7 @@ def http(
     address = Address.parse(listen, "--listen")
     certificate = certificate_of(tls["tls_cert"], tls["tls_key"], tls["tls_ca"])
     check_requirements(load_requester(directory, ask_passphrase)[1].service)
+    check_exposure(address, directory, TOKEN_FILE, has_tls=certificate is not None, allow_plaintext=allow_plaintext)
     uvloop.run(_serve(directory, address, certificate, metrics, timeout, patience, as_json))
 
 
@@ -102,14 +104,12 @@ async def _serve(
     from quorate.http.server import CONNECTIONS_MAX, Server
 
     startup, token = Startup(patience), read_password(directory, TOKEN_FILE)
-    if token is None and not is_loopback(address.host):
-        path = password_path(directory, TOKEN_FILE)
-        raise ConfigurationError(f"this gateway needs a token: (umask 077; openssl rand -hex 16 > {path})")
     if not await startup.wait_for_addresses(address, metrics):
         return
     allow_open_files(2 * CONNECTIONS_MAX + WAITING_MAX)
     async with connect(directory, NO_WAIT) as client:
-        server = Server(Gateway(client, token=token, timeout=timeout), certificate.context if certificate else None)
+        gateway = Gateway(client, token=token, timeout=timeout, remedy=how_to_make(directory, TOKEN_FILE))
+        server = Server(gateway, certificate.context if certificate else None)
         with (
             _listen(address) as listener,
             gateway_metrics(metrics, client, "http", server.traffic, [directory], certificate),

@@ -17,7 +17,7 @@ import click
 import uvloop
 from msgspec.structs import replace
 
-from quorate.address import PORT_MAX, Address
+from quorate.address import PORT_MAX, Address, is_loopback
 from quorate.admin.listening import Listener, probe_replicas
 from quorate.admin.renewal import start_new_history
 from quorate.admin.standing import describe_group
@@ -32,7 +32,7 @@ from quorate.cli.common.directory import (
     directory_argument,
 )
 from quorate.cli.common.native_notice import tell_if_native_is_missing
-from quorate.cli.common.options import log_level_option
+from quorate.cli.common.options import log_level_option, plaintext_option
 from quorate.cli.common.output import say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.terminal import Terminal
@@ -88,6 +88,7 @@ class Wanted(NamedTuple):
     f"[default for redis: {LOOPBACK}:6379; for files: {LOOPBACK}:2049]",
 )
 @click.option("--http", metavar="HOST:PORT", help="Start the HTTP gateway for replicated classes at this address.")
+@plaintext_option
 @click.option("--no-gateway", "--no-redis", "no_gateway", is_flag=True, help="Start no gateway.")
 @click.option(
     "--metrics",
@@ -125,6 +126,7 @@ def up(
     directory: Path,
     address: str | None,
     http: str | None,
+    allow_plaintext: bool,
     no_gateway: bool,
     metrics: str | None,
     no_metrics: bool,
@@ -192,6 +194,7 @@ def up(
         _need_stopped(cluster, here)
         local = probe_replicas(cluster, here, listener)
         plan_start(cluster.configuration, local).require_quorum()
+        listener = listener and _guard(listener, cluster.client(), allow_plaintext)
         cluster = _prepare(cluster, here, fresh, emit)
         addresses = [] if no_metrics or lab else _metrics_addresses(first, cluster.configuration, listener)
         ui = Terminal(as_json, yes)
@@ -311,6 +314,17 @@ def _listener(gateway: Gateway, address: str | None) -> Listener:
         raise ConfigurationError(f"{option} {address}: {reason}; name another, for example {option} {other}")
     hold(port)  # or a replica of a new cluster may be given it
     return Listener(gateway, host, port)
+
+
+def _guard(listener: Listener, client: Path, allow_plaintext: bool) -> Listener:
+    """Refuse an address that the gateway would refuse, before anything starts. Pass on --allow-plaintext."""
+    secret_file, address = listener.gateway.secret_file, Address(listener.host, listener.port)
+    if secret_file is None or is_loopback(address.host):
+        return listener
+    from quorate.cli.gateway import check_exposure
+
+    check_exposure(address, client, secret_file, has_tls=False, allow_plaintext=allow_plaintext)
+    return listener._replace(options=("--allow-plaintext",))
 
 
 def _need_stopped(cluster: ClusterFolder, here: dict[int, Path]) -> None:

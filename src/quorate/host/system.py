@@ -10,6 +10,7 @@ import os
 import re
 import signal
 import socket
+import struct
 import tempfile
 import threading
 import time
@@ -31,6 +32,13 @@ IS_LINUX: Final = IS_UNIX and os.uname().sysname == "Linux"
 _PR_SET_PDEATHSIG: Final = 1
 _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
+_NETLINK_SOCK_DIAG: Final = 4
+_SOCK_DIAG_BY_FAMILY: Final = 20
+_NLM_F_REQUEST: Final = 1
+_DIAG_REQUEST: Final = struct.Struct("=IHH8x BB6x 2s2s16s16s4xq")
+"""Linux's `nlmsghdr` and `inet_diag_req_v2`: length, type, flags; family, protocol; ports, addresses, cookie."""
+_DIAG_REPLY: Final = struct.Struct("=4xH10x 6x2s56xII")
+"""Of `nlmsghdr` and `inet_diag_msg`: type; the port of the socket's peer, its user, its inode."""
 _MACOS_SO_NWRITE: Final = 0x1024
 _MACOS_OPEN_MAX: Final = 10_240
 _UMASK_LOCK: Final = threading.Lock()
@@ -141,6 +149,29 @@ def tcp_info(descriptor: int, size: int) -> bytes:
         return b""
     with borrowed_socket(descriptor) as connected:
         return connected.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, size)
+
+
+def owner_of_socket(address: tuple[str, int], peer: tuple[str, int]) -> int | None:
+    """Return the user id of this machine's TCP socket that connects *address* to *peer*. See sock_diag(7).
+
+    Return None if no process has such a socket open, or if the system does not tell. Linux only.
+    """
+    if not IS_LINUX:
+        return None
+    family = socket.AF_INET6 if ":" in address[0] else socket.AF_INET
+    with (
+        suppress(OSError, struct.error),
+        socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, _NETLINK_SOCK_DIAG) as kernel,
+    ):
+        ports = [struct.pack("!H", port) for _, port in (address, peer)]
+        hosts = [socket.inet_pton(family, host) for host, _ in (address, peer)]
+        header = _DIAG_REQUEST.size, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST
+        kernel.send(_DIAG_REQUEST.pack(*header, family, socket.IPPROTO_TCP, *ports, *hosts, -1))
+        kind, peer_port, user, inode = _DIAG_REPLY.unpack_from(kernel.recv(4096, socket.MSG_DONTWAIT))
+        # For lack of a connection, Linux describes a listener at the address. A closed socket may seem to be root's.
+        if kind == _SOCK_DIAG_BY_FAMILY and peer_port == ports[1] and inode:
+            return int(user)
+    return None
 
 
 def terminate_with_parent(parent: int) -> None:

@@ -29,6 +29,7 @@ from quorate.objects.values import codec
 _HEARTBEAT_SECONDS: Final = 15.0
 _HEADERS: Final = {"cache-control": "no-store", "x-content-type-options": "nosniff"}
 _STREAM_HEADERS: Final = _HEADERS | {"x-accel-buffering": "no"}  # or nginx would hold the events back
+_REMEDY: Final = "Pass `token=` to `Gateway`, or `authenticate=False` if your application checks its callers"
 _READS: Final = ("GET", "HEAD")
 _DESCRIBE: Final = encode_call("", "", SCHEMAS.name, {})
 
@@ -36,8 +37,9 @@ _DESCRIBE: Final = encode_call("", "", SCHEMAS.name, {})
 class Gateway:
     """An ASGI application that calls replicated classes with the rights of *client*.
 
-    Callers must send *token* as a bearer token. Without one, only localhost is served, unless *authenticate* is False
-    because your application does that. *timeout* is the number of seconds that a call waits for the cluster.
+    Callers must send *token* as a bearer token. Without one, only direct connections of this process's user are
+    served, unless *authenticate* is False because your application does that. *timeout* is the number of seconds that
+    a call waits for the cluster. *remedy* tells a refused caller how the gateway gets a token.
     Pages of other origins are refused, except those in *origins*. Your application's CORS rules must allow them too.
 
     Example: `app.mount("/bank", Gateway(cluster, token=secret))`
@@ -51,11 +53,13 @@ class Gateway:
         authenticate: bool = True,
         timeout: float = 30.0,
         origins: Container[str] = (),
+        remedy: str = _REMEDY,
     ) -> None:
         if isinstance(origins, str) or "*" in origins or "null" in origins:
             raise ValueError('name each origin in a list, as in `origins=["https://shop.example"]`')
         self.traffic: Final = Traffic(errors=0)
         self._client, self._authenticates, self._timeout, self._origins = client, authenticate, timeout, origins
+        self._remedy: Final = remedy
         self._bodies: Final = Bodies()
         self._watches: Final[WeakSet[asyncio.Future[None]]] = WeakSet()
         """A future for each watch, which is cancelled to end it."""
@@ -111,7 +115,7 @@ class Gateway:
     def _admit(self, scope: Scope, headers: requests.Headers) -> None:
         requests.refuse_foreign_pages(headers, self._origins)
         if self._authenticates:
-            requests.authenticate(scope, headers, self._token)
+            requests.authenticate(scope, headers, self._token, self._remedy)
 
     async def _respond(self, scope: Scope, receive: Receive) -> Response:
         self._admit(scope, headers := requests.headers_of(scope))

@@ -14,6 +14,7 @@ from urllib.parse import unquote_to_bytes
 from starlette.types import Scope
 
 from quorate.address import is_loopback
+from quorate.gateways.strangers import describe_refusal, is_own_user
 from quorate.http.problems import Problem
 from quorate.objects.calls import JSON_SUFFIX
 from quorate.objects.idempotency import KEEP_SECONDS, KEEP_SECONDS_MAX, KEY_LENGTH_MAX, with_key
@@ -31,6 +32,8 @@ HEADERS: Final = {
     "quorate-receipt": ("true|false", "true or false"),
 }
 """The optional headers of a POST, each with its pattern and a description of that."""
+_FORWARDING: Final = ("forwarded", "via", "x-forwarded-", "x-real-ip")
+"""How the names of the headers begin with which a proxy marks a request."""
 _STRAY_PERCENT: Final = re.compile(b"%(?![0-9A-Fa-f]{2})")
 _WEIGHT: Final = re.compile(r";\s*q=([01](\.[0-9]*)?|\.[0-9]+)")
 _parse: Final = json.JSONDecoder(parse_float=Decimal, parse_constant=int).decode  # `int` refuses NaN, which is no JSON
@@ -87,17 +90,19 @@ def refuse_foreign_pages(headers: Headers, origins: Container[str]) -> None:
         raise Problem("forbidden", f"pages of other origins may not call this gateway: {remedy}")
 
 
-def authenticate(scope: Scope, headers: Headers, token: bytes | None) -> None:
-    """Require the token, or else a local peer. Checking the Host header prevents DNS rebinding."""
+def authenticate(scope: Scope, headers: Headers, token: bytes | None, remedy: str) -> None:
+    """Require the token, or else a direct request of the own user. Checking the Host header prevents DNS rebinding."""
     if token is not None:
         scheme, _, given = headers.get("authorization", "").partition(" ")
         if scheme.lower() != "bearer" or not compare_digest(given.encode("latin-1"), token):
             raise Problem("unauthorized", "send the header `Authorization: Bearer TOKEN`")
         return
-    host, peer = headers.get("host", ""), scope.get("client")
+    host = headers.get("host", "")
     host = host[1:].partition("]")[0] if host.startswith("[") else host.partition(":")[0]
-    if not (peer and is_loopback(peer[0]) and is_loopback(host)):
-        raise Problem("forbidden", "this gateway has no token, so it serves only localhost: give it one")
+    if not is_loopback(host) or any(name.startswith(_FORWARDING) for name in headers):
+        raise Problem("forbidden", f"this gateway has no token, so it serves only localhost, and no proxy. {remedy}")
+    if not is_own_user(scope.get("client"), scope.get("server")):
+        raise Problem("forbidden", describe_refusal("token", remedy))
 
 
 def read_get(scope: Scope, headers: Headers, path: str) -> bytes:

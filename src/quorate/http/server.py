@@ -173,13 +173,14 @@ class Server(uvicorn.Server):
     def _has_token(self, accepted: socket.socket) -> bool:
         """Whether the first bytes of a socket, which stay unread, show that it may call. With TLS they never do."""
         try:
-            head, peer = accepted.recv(_PEEKED_BYTES, socket.MSG_PEEK | socket.MSG_DONTWAIT), accepted.getpeername()
+            head = accepted.recv(_PEEKED_BYTES, socket.MSG_PEEK | socket.MSG_DONTWAIT)
+            ends = {"client": accepted.getpeername(), "server": accepted.getsockname()}
         except OSError:
             return False
         head, is_complete, _ = head.partition(b"\r\n\r\n")
         lines = (line.partition(b":") for line in head.split(b"\r\n")[1 : HEADERS_MAX + 1])
         headers = [(name.lower(), value.strip()) for name, _, value in lines]
-        return bool(is_complete) and self.gateway.admits({"headers": headers, "client": peer})
+        return bool(is_complete) and self.gateway.admits({"headers": headers, **ends})
 
     def traffic(self) -> Traffic:
         """Return a snapshot of the statistics."""

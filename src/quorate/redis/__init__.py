@@ -5,6 +5,8 @@ from typing import Final
 
 from quorate.services.registry import Description, Gateway, lazy
 
+PASSWORD_FILE: Final = "redis.password"
+"""The file in a client's folder with the password for Redis users."""
 DESCRIPTION: Final = Description(
     service="quorate.redis.engine:RedisService",
     gateway=Gateway(
@@ -12,6 +14,7 @@ DESCRIPTION: Final = Description(
         command="quorate.cli.gateway:redis",
         port=6379,
         option="--redis",
+        secret_file=PASSWORD_FILE,
         examples=lazy("quorate.redis.tools:examples"),
     ),
     encode=lazy("quorate.redis.tools:redis_operation"),

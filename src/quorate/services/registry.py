@@ -55,8 +55,11 @@ class Gateway(NamedTuple):
     """Command lines that `quorate up` suggests. *invoke* is the start of a `quorate invoke` for this cluster."""
     name: str | None = None
     """NAME in `quorate gateway NAME`, if it differs from the service's name."""
+    secret_file: str | None = None
+    """The file in a client's folder with the gateway's password or token. Its command then has `--allow-plaintext`."""
 
 
+TOKEN_FILE: Final = "http.token"
 HTTP_GATEWAY: Final = Gateway(
     protocol="HTTP",
     command="quorate.cli.gateway_http:http",
@@ -64,6 +67,7 @@ HTTP_GATEWAY: Final = Gateway(
     option="--http",
     examples=lambda host, port, invoke: [f"curl http://{Address(host, port)}/openapi.json"],
     name="http",
+    secret_file=TOKEN_FILE,
 )
 """The optional gateway of every service that `has_classes`."""
 

@@ -174,7 +174,7 @@ def test_what_harms_a_cluster_is_refused_by_name(client: redis.Redis) -> None:
 
 
 def test_every_command_of_the_gateway_is_known_to_command() -> None:
-    assert {name.decode() for name in SPECIAL_NAMES - ATTACKS} <= KNOWN
+    assert {name.decode() for name in SPECIAL_NAMES.difference(ATTACKS)} <= KNOWN
     assert {name for name in KNOWN if name not in known_facts()} == set()
 
 
@@ -205,12 +205,10 @@ def test_refusals_by_rules_are_in_the_log(client: redis.Redis, talk: Talk, gatew
     assert client.acl_deluser("reader") == 1
 
 
-def test_a_password_holds_until_it_is_taken_back(client: redis.Redis, talk: Talk, gateway: Any) -> None:
-    client.config_set("requirepass", "secret")
-    assert talk(gateway.port, b"PING\r\n").startswith(b"-NOAUTH")
-    assert talk(gateway.port, b"AUTH secret\r\nPING\r\n") == b"+OK\r\n+PONG\r\n"
-    client.config_set("requirepass", "")
-    assert talk(gateway.port, b"PING\r\n") == b"+PONG\r\n"
+def test_a_password_that_a_restart_would_forget_is_refused(client: redis.Redis) -> None:
+    with pytest.raises(redis.ResponseError, match=r"write it into redis\.password"):
+        client.config_set("timeout", "7", "RequirePass", "secret")
+    assert client.config_get("timeout") == {"timeout": "0"}
 
 
 def test_errors_that_scripts_make_up_are_counted(client: redis.Redis, talk: Talk, gateway: Any) -> None:

@@ -76,6 +76,14 @@ subdir_option: Final = click.option(
 )
 
 
+plaintext_option: Final = click.option(
+    "--allow-plaintext",
+    is_flag=True,
+    help="Let the gateway listen beyond loopback without TLS. Its password or token, and all data, cross the network "
+    "unencrypted.",
+)
+
+
 def log_level_option(
     text: str = "Level of the log on standard error.", default: str = "warning"
 ) -> Callable[[_Command], _Command]:

@@ -12,6 +12,7 @@ from typing import Final, Protocol, cast
 from quorate.address import Address
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.gateways.ports import Invoker, bulk_of, has_long_links, is_throttled
+from quorate.gateways.strangers import is_own_user
 from quorate.gateways.weight import Weight
 from quorate.host import system
 from quorate.redis.engine.operation import encode_command
@@ -149,7 +150,9 @@ class Client(asyncio.Protocol):
             system.keep_alive(connected, idle=300, interval=100)
         self._transport.set_write_buffer_limits(high=OUTPUT_BYTES_MAX)
         roster = self._server.roster
-        self.session = roster.open(_address(transport, "peername"), _address(transport, "sockname"))
+        peer, local = transport.get_extra_info("peername"), transport.get_extra_info("sockname")
+        is_stranger = roster.users.is_open and not is_own_user(peer, local)
+        self.session = roster.open(self.address, _address(transport, "sockname"), is_stranger=is_stranger)
         self._connection = Connection(self.session, roster, self._server.limits.scan)
         self._server.admit(self, self.session)
 
@@ -189,6 +192,8 @@ class Client(asyncio.Protocol):
         if self._answer is not None and self._connection.is_popping:
             self._server.giving_back.expect(self._answer)
         self._leave()
+        if self.session.is_stranger and not self.session.is_authenticated:
+            self._server.refusals.count("no password, and not traced to the gateway's user", self.session.address)
         self._server.roster.close(self.session)
         self._server.dismiss(self.session)
 

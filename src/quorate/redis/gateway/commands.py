@@ -57,14 +57,16 @@ class SessionCommand(NamedTuple):
 
 
 def _answer_auth(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    """AUTH [user] password. Any password is accepted for a user that has none."""
+    """AUTH [user] password. Any password is accepted for a user that has none, except from a stranger."""
     if len(arguments) > 3:
         return _SYNTAX_ERROR
     if len(arguments) == 2 and roster.users.is_open:
-        return _NO_PASSWORD
+        return roster.denial(session) or _NO_PASSWORD
     user = roster.users.find(arguments[1] if len(arguments) == 3 else DEFAULT, arguments[-1])
     if user is None:
         return _WRONG_PASSWORD
+    if user.password is None and (denial := roster.denial(session)):
+        return denial
     if session.tracking is not None and user.name != session.user.name:
         return _USER_TRACKS
     session.become(user)
@@ -100,7 +102,7 @@ def _answer_hello(session: Session, roster: Roster, arguments: list[bytes]) -> b
         if (answer := _answer_auth(session, roster, [b"AUTH", *credentials])) != replies.OK:
             return answer
     elif not session.is_authenticated:
-        return _HELLO_WITHOUT_AUTH
+        return roster.denial(session) or _HELLO_WITHOUT_AUTH
     session.name, session.protocol = name, protocol
     return _describe_server(session, roster)
 
@@ -165,7 +167,7 @@ def _answer_unwatch(session: Session, roster: Roster, arguments: list[bytes]) ->
 def _answer_reset(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
     session.reset()
     roster.journal.monitors.pop(session.number, None)
-    session.user, session.is_authenticated = roster.users.default, roster.users.is_open
+    roster.log_out(session)
     return replies.RESET
 
 

@@ -363,7 +363,7 @@ class Connection:
         elif name in COUNTING:
             self._roster.count_express()
         if name in ATTACKS:
-            self._close_for("HTTP")
+            self._close_for(ATTACKS[name])
         elif name == b"quit":
             self._reply(replies.OK)
             self.is_closing = True
@@ -401,7 +401,7 @@ class Connection:
         is_shipped_now = queue is None and self.session.is_authenticated and not self.session.is_listening
         error = replies.error(command.refusal) if command.refusal else check_form(command, is_shipped_now)
         if error is None and not self.session.is_authenticated and command.name not in BEFORE_AUTH:
-            error = NOT_AUTHENTICATED
+            error = self._roster.denial(self.session) or NOT_AUTHENTICATED
         if error is None and command.name in self._limits.too_new:
             error = _TOO_NEW
         if error is None and self.session.user.rules is not None:

@@ -26,9 +26,10 @@ UNQUEUED: Final = frozenset({b"exec", b"watch", *SUBSCRIBING}) | {
     name for name, command in SESSION_COMMANDS.items() if not command.is_queued
 }
 """The commands that MULTI does not queue."""
-ATTACKS: Final = frozenset({b"host:", b"post"})
-"""HTTP keywords, which indicate a cross-protocol attack from a browser. The connection is closed, as in Redis."""
-SPECIAL_NAMES: Final = frozenset(_ARITIES) | ATTACKS | BLOCKING
+ATTACKS: Final = {b"host:": "HTTP", b"post": "HTTP", b"proxy": "PROXY protocol"}
+"""Keywords of other protocols, which close the connection. HTTP is a cross-protocol attack from a browser, as in Redis.
+With PROXY, a proxy says that it forwards somebody else's connection."""
+SPECIAL_NAMES: Final = frozenset(_ARITIES).union(ATTACKS, BLOCKING)
 """The commands that the connection handles itself. All others are passed on as they are."""
 
 COUNTING: Final = frozenset({b"info", b"latency"})

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import secrets
 import time
 from collections.abc import Callable, Mapping
@@ -10,7 +11,9 @@ from hashlib import blake2b
 from typing import NamedTuple
 from typing import Protocol as Interface
 
+from quorate.gateways.strangers import describe_refusal
 from quorate.redis.engine.commands.server import REDIS_VERSION
+from quorate.redis.gateway import replies
 from quorate.redis.gateway.listening import Audience
 from quorate.redis.gateway.pause import Pause
 from quorate.redis.gateway.scanner import name_of_command, split_commands
@@ -78,6 +81,8 @@ class Roster:
     ) -> None:
         self.clock = clock
         self.users = users
+        self.remedy = "Pass `password=` to `serve_redis`"
+        """Tells a stranger how the gateway gets a password."""
         self.cluster = cluster
         self.redis_version = REDIS_VERSION
         """The version that the replicas report, which depends on their state format."""
@@ -105,15 +110,24 @@ class Roster:
         self.count_express: Callable[[], None] = lambda: None
         """Adds the fast path's counters to the statistics."""
 
-    def open(self, address: str = "", local_address: str = "") -> Session:
+    def open(self, address: str = "", local_address: str = "", *, is_stranger: bool = False) -> Session:
         """Create and register a session with a unique number."""
         self._last_number += 1
         now = self.clock()
-        session = Session(
-            self._last_number, address, local_address, now, now, self.users.default, is_authenticated=self.users.is_open
-        )
+        session = Session(self._last_number, address, local_address, now, now, self.users.default, False, is_stranger)
+        self.log_out(session)
         self.sessions[session.number] = session
         return session
+
+    def log_out(self, session: Session) -> None:
+        """Give a session the user and the rights that it has before AUTH."""
+        session.user, session.is_authenticated = self.users.default, self.users.is_open and not session.is_stranger
+
+    def denial(self, session: Session) -> bytes | None:
+        """Return the error for a stranger, as long as there is no password that it could give for `default`."""
+        if session.is_stranger and self.users.is_open:
+            return replies.error(b"DENIED " + os.fsencode(describe_refusal("password", self.remedy)))
+        return None
 
     def is_administrator(self, session: Session) -> bool:
         """Whether the session may configure the gateway and inspect other clients.

@@ -55,9 +55,10 @@ async def serve_redis(
 ) -> RespServer:
     """Start a Redis gateway on *host*:*port* (0: any free port), and return the listening server.
 
-    *invoker* executes the commands of the user `default`. Without a *password*, anyone who can reach the port has its
-    permissions. *users* are further users for AUTH; one named `default` overrides *invoker* and *password*. *limits*
-    defaults to `GatewayLimits()`. *cluster* is reported by INFO and WAIT. With *tls*, clients must use TLS.
+    *invoker* executes the commands of the user `default`. Without a *password*, that is open only to this process's
+    system user, over loopback. *users* are further users for AUTH; one named `default` overrides *invoker* and
+    *password*. *limits* defaults to `GatewayLimits()`. *cluster* is reported by INFO and WAIT. With *tls*, clients must
+    use TLS.
 
     Raises ConfigurationError if the address is unavailable. Its message suggests the command-line flag *option*.
     """

@@ -47,6 +47,8 @@ class Session:
     is_authenticated: bool
     """Whether the client has given its password, or needs none. If not, only AUTH, HELLO, RESET and QUIT are
     answered."""
+    is_stranger: bool = False
+    """Whether the gateway had no password when the client connected, and the client is not of its own system user."""
     protocol: Protocol = 2
     database: int = 0
     name: bytes = b""

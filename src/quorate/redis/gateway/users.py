@@ -1,6 +1,7 @@
 """The Redis users of a gateway. AUTH chooses which client of the cluster executes the commands of a connection.
 
-Without AUTH the user is `default`. If that has a password, nothing is executed before AUTH.
+Without AUTH the user is `default`. If that has a password, nothing is executed before AUTH. If it has none, the same
+holds for strangers, which can only become a user that has a password file.
 """
 
 from __future__ import annotations
@@ -40,8 +41,6 @@ class Users:
 
     def __init__(self, default: User, others: Iterable[User] = ()) -> None:
         self._users = {user.name: user for user in (default, *others)}
-        self._given = self.default.password
-        """The configured password of `default`, restored when `requirepass` is cleared."""
 
     @property
     def default(self) -> User:
@@ -50,7 +49,7 @@ class Users:
 
     @property
     def is_open(self) -> bool:
-        """Whether a new connection may send commands before AUTH."""
+        """Whether `default` has no password."""
         return self.default.password is None
 
     @property
@@ -70,17 +69,8 @@ class Users:
         """The user with this name, which has to exist."""
         return self._users[name]
 
-    def require(self, password: bytes) -> None:
-        """Override the password of `default` (CONFIG SET requirepass).
-
-        An empty one restores the configured password.
-        """
-        self._users[DEFAULT] = self.default._replace(password=password or self._given)
-
     def change_password(self, name: bytes, password: bytes) -> None:
         """Set a user's password. Connections that are already authenticated stay open."""
-        if name == DEFAULT:
-            self._given = password
         self._users[name] = self._users[name]._replace(password=password)
 
     def set_rules(self, name: bytes, rules: Rules) -> None:

@@ -80,14 +80,11 @@ def _set(roster: Roster, words: list[bytes]) -> Completion:
     if len(words) % 2:
         raise wrong_arity("config|set")
     pairs = list(zip(words[::2], words[1::2], strict=True))
-    passwords = [value for name, value in pairs if name.lower() == b"requirepass"]
-    own, others = roster.settings.take([pair for pair in pairs if pair[0].lower() != b"requirepass"])
+    own, others = roster.settings.take(pairs)
 
     def finish(reply: bytes) -> bytes:
         if not reply.startswith(b"-"):
             roster.settings.change(own)
-            for password in passwords:
-                roster.users.require(password)
         return reply
 
     if not others:

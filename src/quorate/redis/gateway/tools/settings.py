@@ -55,6 +55,7 @@ _FIXED: Final = {
     b"dbfilename": "the replicas store data in their own folders",
     b"port": "start the gateway with another --listen",
     b"masterauth": "the replicas know each other's keys",
+    b"requirepass": "it would not outlast a restart: write it into redis.password in the gateway's folder",
     b"save": "the replicas store data as `durability` in cluster.toml says",
     **dict.fromkeys(_OF_ENCODINGS, "it has no effect here"),
     b"tls-port": "start the gateway with --tls-cert and --tls-key",
