@@ -42,7 +42,6 @@ from quorate.errors import ConfigurationError, RequestFailed
 from quorate.folders.folder import CLIENT_FOLDER, CLUSTER_FILE
 from quorate.local.addresses import LOOPBACK
 from quorate.monitor.service_manager import notify
-from quorate.redis import PASSWORD_FILE
 from quorate.redis.engine.catalogue import SINCE_7_4
 from quorate.redis.engine.limits import LONGEST_STRING_BY_DEFAULT, limits_for
 from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
@@ -52,7 +51,15 @@ from quorate.redis.gateway.limits import SHORT_COMMAND_BYTES
 from quorate.redis.gateway.scanner import split_arguments
 from quorate.redis.gateway.users import DEFAULT, Users
 from quorate.runtime.telemetry import configure_logging
-from quorate.services.registry import HTTP_GATEWAY, Gateway, descriptions, gateway_name, need_service, resolve
+from quorate.services.registry import (
+    HTTP_GATEWAY,
+    PASSWORD_FILE,
+    Gateway,
+    descriptions,
+    gateway_name,
+    need_service,
+    resolve,
+)
 
 REDIS: Final = "redis"
 _SETTING_SECONDS: Final = 5.0

@@ -176,10 +176,7 @@ def up(
     replicas exited and the remote replicas are too few for a quorum; 2 an option or the folder is wrong, or a port that
     it needs is taken.
     """
-    if tls and lab:
-        raise ConfigurationError("a laboratory does not support TLS: leave out --tls, or --lab")
-    if metrics is not None and (no_metrics or lab):
-        raise ConfigurationError("no metrics are served with --no-metrics or --lab: leave that out, or --metrics")
+    _check_options(metrics, no_metrics=no_metrics, tls=tls, lab=lab)
     first = None if metrics is None else Address.parse(metrics, "--metrics")
     emit = _event_printer(as_json)
     found = _find_cluster(directory, Wanted(replicas, service, durability, lab, tls))
@@ -200,6 +197,13 @@ def up(
         ui = Terminal(as_json, yes)
         make_supervisor = partial(Supervisor, cluster, local, emit, ui, listener, log_level, lab, addresses, reload)
         sys.exit(uvloop.run(_run(make_supervisor)))
+
+
+def _check_options(metrics: str | None, *, no_metrics: bool, tls: bool, lab: bool) -> None:
+    if tls and lab:
+        raise ConfigurationError("a laboratory does not support TLS: leave out --tls, or --lab")
+    if metrics is not None and (no_metrics or lab):
+        raise ConfigurationError("no metrics are served with --no-metrics or --lab: leave that out, or --metrics")
 
 
 def _check_classes(service: str, reload: bool) -> None:

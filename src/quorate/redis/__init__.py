@@ -3,10 +3,8 @@ laboratory."""
 
 from typing import Final
 
-from quorate.services.registry import Description, Gateway, lazy
+from quorate.services.registry import PASSWORD_FILE, Description, Gateway, lazy
 
-PASSWORD_FILE: Final = "redis.password"
-"""The file in a client's folder with the password for Redis users."""
 DESCRIPTION: Final = Description(
     service="quorate.redis.engine:RedisService",
     gateway=Gateway(

@@ -30,6 +30,8 @@ BUILT_IN: Final = {
 SHORT_NAMES: Final = {name.removeprefix("quorate."): name for name in BUILT_IN}
 """Maps the short names used on the command line to service names."""
 DEFAULT_SERVICE: Final = "redis"
+PASSWORD_FILE: Final = "redis.password"
+TOKEN_FILE: Final = "http.token"
 _MOVED_CLASSES: Final = {"quorate.services.redis:RedisService": "quorate.redis.engine:RedisService"}
 """A `cluster.toml` of 0.1 or 0.2 may name this class. The name cannot be edited there, as stored data contain it."""
 
@@ -59,7 +61,6 @@ class Gateway(NamedTuple):
     """The file in a client's folder with the gateway's password or token. Its command then has `--allow-plaintext`."""
 
 
-TOKEN_FILE: Final = "http.token"
 HTTP_GATEWAY: Final = Gateway(
     protocol="HTTP",
     command="quorate.cli.gateway_http:http",
