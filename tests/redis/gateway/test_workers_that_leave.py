@@ -31,6 +31,8 @@ def gateway(start_gateway, monkeypatch):
 
 def connect(gateway, sent):
     worker = socket.create_connection(("127.0.0.1", gateway.port), timeout=20)
+    worker.sendall(b"SELECT 0\r\n")  # a connection that closes before it is traced to its user would be refused
+    assert worker.recv(5) == b"+OK\r\n"
     worker.sendall(sent)
     return worker
 
