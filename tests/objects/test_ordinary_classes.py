@@ -1,7 +1,9 @@
 """Dataclasses, fields without an annotation, and returned views of dictionaries."""
 
+from abc import ABC
 from dataclasses import dataclass
 from pathlib import Path
+from typing import ClassVar
 
 import pytest
 
@@ -52,6 +54,21 @@ def test_a_dataclass_whose_fields_cannot_be_set_is_refused(option):
 
 def test_reading_the_source_finds_nothing_in_such_a_class():
     assert examine(Path(__file__).read_bytes()) == []
+
+
+def test_a_client_gets_no_default_for_an_unannotated_field(quorate_cluster):
+    @quorate.replicated
+    class Gate(ABC):  # noqa: B024 - its metaclass adds an attribute without an annotation
+        visits = 0
+        LIMIT: ClassVar[int] = 5
+
+        def enter(self) -> None:
+            self.visits += 1
+
+    (gate := quorate_cluster.open(Gate, "a")).enter()
+    with pytest.raises(AttributeError, match=r"Gate\.visits lives at the replicas: write a method"):
+        _ = gate.visits
+    assert (gate.LIMIT, type(gate).visits, isinstance(gate, Gate), isinstance(1, Gate)) == (5, 0, True, False)
 
 
 def test_an_unannotated_field_is_shown_and_watched(quorate_cluster):

@@ -384,6 +384,7 @@ def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, 
         if not name.endswith("=")
     }
     names |= {name: property(_refuse_to_read(cls, name)) for name in kind.fields}
+    names |= {name: _refuse_class_value(cls, name) for name in kind.unannotated}
     names |= {name: property(_refuse_to_run(cls, name)) for name in _other_descriptors(cls) if name not in names}
     if "__iter__" in remote:
         names["__iter__"] = wraps(remote["__iter__"])(lambda self: iter(remote["__iter__"](self)))
@@ -458,6 +459,12 @@ def _refuse_to_read(cls: type, name: str) -> Callable[[Any], NoReturn]:
         raise AttributeError(f"{cls.__name__}.{name} lives at the replicas: write a method that returns it")
 
     return refuse
+
+
+def _refuse_class_value(cls: type, name: str) -> Unreadable:
+    """Only the replicas know whether a method has assigned an attribute that has no annotation."""
+    remedy = f"write a method that returns it. For a constant, read `{cls.__name__}.{name}` from the class"
+    return Unreadable(AttributeError, f"{cls.__name__}.{name} lives at the replicas: {remedy}", getattr(cls, name))
 
 
 def _other_descriptors(cls: type) -> Iterator[str]:

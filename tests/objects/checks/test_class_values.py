@@ -292,7 +292,7 @@ def test_opening_an_object_makes_no_subclass_that_the_program_hears_of():
     class Euros(Money, code="EUR"):
         amount: int = 0
 
-    assert Replica(Euros).open(Euros, "a").code == "EUR"
+    assert type(Replica(Euros).open(Euros, "a")).code == "EUR"
 
 
 def test_a_test_may_patch_a_constant_of_the_class(monkeypatch):
