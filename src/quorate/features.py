@@ -121,3 +121,4 @@ ENCRYPTED_LINKS: Final = 7  # members refuse the releases that cannot encrypt a 
 HIDDEN_FIELDS: Final = 7  # in new versions of classes, watches leave out the fields that begin with `_`
 GUARDED_DELETION: Final = 7  # in new versions of classes that name their caller, writers need a class's consent
 READERS_WITHOUT_SCRIPTS: Final = 7  # Redis denies scripts to each new read-only key
+EXTENDED_OUTCOMES: Final = 7  # an idempotency key without `keep` lasts 30 days, as far as its client has room

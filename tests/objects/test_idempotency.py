@@ -28,6 +28,7 @@ from quorate.testing import LocalCluster
 from support.objects.migrations import HEAD, with_libraries
 
 ADD = encode_call("quorate.Counter", "n", "add", {})
+DAY = 86_400
 
 
 @quorate.replicated
@@ -63,6 +64,10 @@ class Till:
 
     def buy(self, lines: dict[str, list[Line | None]]) -> int:
         return self.take(lines)
+
+    def print_roll(self) -> bytes:
+        self.calls += 1
+        return bytes(1 << 20)
 
     def owner(self) -> str:
         return quorate.caller_owner()
@@ -146,6 +151,66 @@ def test_outcomes_expire_on_time_and_leave_no_rows(quorate_cluster):
     assert len(table) == rows
 
 
+def test_a_key_lasts_30_days_unless_another_time_is_given(quorate_cluster):
+    def add_all():
+        return [add(quorate_cluster, f"for {keep}", keep=keep) for keep in (None, DAY, timedelta(days=2))]
+
+    quorate_cluster.open(Wallet, "a").add(0)
+    rows = len(table := quorate_cluster.clock.service.table)
+    assert add_all() == [1, 2, 3]
+    for seconds, balances in ((DAY - 1, [1, 2, 3]), (100, [1, 4, 3]), (29 * DAY - 100, [1, 5, 6]), (100, [7, 5, 6])):
+        quorate_cluster.advance(seconds)
+        assert add_all() == balances
+    quorate_cluster.advance(31 * DAY)
+    assert len(table) == rows
+
+
+def test_past_64_mib_the_oldest_outcomes_give_way_once_they_are_a_day_old(quorate_cluster):
+    def print_rolls(numbers, client=quorate_cluster, **options):
+        """Return the numbers of the calls that were executed."""
+        till, executed = client.open(Till, "t"), []
+        for number in numbers:
+            before = till.take(0)
+            with quorate.once(str(number), **options):
+                till.print_roll()
+            executed += [number] * (till.take(0) - before - 1)
+        return executed
+
+    other = quorate_cluster.client("other")
+    print_rolls([0], other)
+    print_rolls([0], keep=10 * DAY)
+    for number in range(1, 5):
+        print_rolls([number])
+        quorate_cluster.advance(DAY)
+    print_rolls(range(5, 65))  # 65 in all, each a little over 1 MiB
+    quorate_cluster.advance(DAY + 100)
+    assert print_rolls([0], other) == []
+    assert print_rolls(range(65)) == [1, 2]
+
+    print_rolls(range(65, 135))
+    quorate_cluster.advance(DAY - 1)
+    assert print_rolls(latest := [0, 1, 2, *range(65, 135)]) == []
+    quorate_cluster.advance(100)
+    assert len(print_rolls(latest)) == len(latest) - 63
+
+
+def test_outcomes_older_than_a_day_cause_no_refusal():
+    cluster = LocalCluster(settings={"once_bytes_per_client_max": 1024})
+    for number in range(10):
+        add(cluster, str(number))
+        cluster.advance(DAY)
+    assert [add(cluster, key) for key in ("new", "1", "9", "0")] == [11, 2, 10, 12]
+
+
+def test_a_key_of_format_6_lasts_a_day(replica_of):
+    replica = replica_of(Wallet)
+    for replica.state_format in (6, 7):
+        add(replica, f"of {replica.state_format}")
+    replica.time += 2 * DAY * 10**6
+    replica.service.tick(Context(b"", replica.time, b"", 9))
+    assert (add(replica, "of 6"), add(replica, "of 7")) == (3, 2)
+
+
 def test_an_outcome_survives_a_state_transfer_and_an_upgrade(bank_of):
     bank = bank_of("n: int = 0")
     for step in (bank.restart, lambda: bank.switch("n: int = 0\nm: int = 0"), bank.restart):
@@ -189,10 +254,11 @@ def test_a_keyed_operation_is_a_write_and_is_shown_with_its_key(replica_of):
 
 
 @pytest.mark.skipif(not native.is_used, reason="needs the native extension")
-def test_a_new_key_takes_the_native_path(replica_of, monkeypatch):
-    add(replica := replica_of(Wallet), "a")
+@pytest.mark.parametrize("keep", [None, DAY])
+def test_a_new_key_takes_the_native_path(replica_of, monkeypatch, keep):
+    add(replica := replica_of(Wallet), "a", keep=keep)
     monkeypatch.delattr(outcomes, "Attempt")
-    assert add(replica, "b") == 2
+    assert add(replica, "b", keep=keep) == 2
 
 
 @pytest.mark.parametrize("is_multi_party", [False, True])
@@ -212,7 +278,7 @@ def test_both_paths_give_the_same_answers_rows_and_charges(replica_of, is_multi_
             service.tick(context)
             for _ in range(4):
                 call = encode_call("Wallet", "a", "add", {"amount": random.choice((1, -1000))})
-                keyed = with_key(call, f"é{random.randrange(150)}", random.choice((1, 1, 1, 600)))
+                keyed = with_key(call, f"é{random.randrange(150)}", random.choice((1, 1, 1, 600, DAY)))
                 answers.append(execute(service, keyed, context))
         assert all(word in b"".join(answers) for word in (b"overdrawn", b"KeyReused", b"TooManyKeys", b"room"))
         assert service.next_deadline()

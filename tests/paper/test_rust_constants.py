@@ -39,7 +39,7 @@ SAME_NAME = {
     "lib": {"native": "INTERFACE"},
     "links/cipher": {"net.cipher": "KEY_BYTES TAG_BYTES PLAIN_BYTES_MAX RECORDS_PER_KEY _REKEY_NONCE"},
     "objects/outcomes": {
-        "objects.idempotency": "KEY_LENGTH_MAX KEEP_SECONDS_MAX",
+        "objects.idempotency": "KEY_LENGTH_MAX KEEP_SECONDS KEEP_SECONDS_MAX",
         "objects.outcomes": "OVERHEAD_BYTES _HASH_BYTES _LISTS_PER_RETENTION _OUTCOME _USAGE _LIST",
     },
     "operations": {"net.alarm": "MICROSECONDS", "client.waiting": "_TIMEOUT_SECONDS_MAX"},

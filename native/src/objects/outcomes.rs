@@ -14,6 +14,7 @@ use crate::state::table::Table;
 /// `objects.idempotency.KEYED`, and the header of an array of three.
 const KEYED: &[u8] = b"\x91\x94\xa0\xa0\xa5*once\x93";
 const KEY_LENGTH_MAX: usize = 255;
+const KEEP_SECONDS: u64 = 86_400;
 const KEEP_SECONDS_MAX: u64 = 30 * 86_400;
 const OVERHEAD_BYTES: usize = 100;
 const HASH_BYTES: usize = 16;
@@ -40,7 +41,7 @@ impl<'data> Keyed<'data> {
 }
 
 /// `objects.outcomes.Caller`.
-type Caller = (PyBackedBytes, Option<PyBackedBytes>, PyBackedBytes, u64, u64, PyBackedBytes);
+type Caller = (PyBackedBytes, Option<PyBackedBytes>, PyBackedBytes, u64, u64, PyBackedBytes, PyBackedBytes);
 
 /// A row's key with its address, so that it is hashed once.
 struct Row {
@@ -86,7 +87,7 @@ impl Attempt {
     }
 
     fn of_new_key(keyed: &Keyed, caller: Caller, table: &Table) -> Option<Self> {
-        let (client, owner, rights, now, bytes_max, account) = caller;
+        let (client, owner, rights, now, bytes_max, account, default_suffix) = caller;
         let unused_in = |scope: &[u8]| {
             let row = Row::at(table, OUTCOME, &digest(&[scope, keyed.key.as_bytes()])[..HASH_BYTES]);
             (!row.exists(table)).then_some(row)
@@ -97,7 +98,8 @@ impl Attempt {
         let used = u64::from_be_bytes(usage.get(table)?.try_into().ok()?);
         let retention = keyed.seconds * 1_000_000;
         let expiry = now.checked_add(retention)?.checked_next_multiple_of(retention / LISTS_PER_RETENTION)?;
-        let list = Row::at(table, LIST, &[&expiry.to_be_bytes(), &*account].concat());
+        let suffix: &[u8] = if keyed.seconds == KEEP_SECONDS { &default_suffix } else { &[] };
+        let list = Row::at(table, LIST, &[&expiry.to_be_bytes(), &*account, suffix].concat());
         let header = [&digest(&[&rights, keyed.operation])[..HASH_BYTES], list.get(table)?].concat();
         (used < bytes_max).then_some(Attempt { outcome, list, usage, used, header })
     }

@@ -17,7 +17,7 @@ from quorate.address import is_loopback
 from quorate.gateways.strangers import describe_refusal, is_own_user
 from quorate.http.problems import Problem
 from quorate.objects.calls import JSON_SUFFIX
-from quorate.objects.idempotency import KEEP_SECONDS, KEEP_SECONDS_MAX, KEY_LENGTH_MAX, with_key
+from quorate.objects.idempotency import KEEP_SECONDS_MAX, KEY_LENGTH_MAX, encode_retention, with_key
 from quorate.objects.json_calls import READ_ONLY, encode_call
 from quorate.objects.words import WORDS, parse_word
 
@@ -130,7 +130,8 @@ def read_post(scope: Scope, headers: Headers, path: str, body: bytearray) -> byt
     operation = _operation(path, _arguments(body, headers))
     if (key := headers.get("idempotency-key")) is None:
         return operation
-    if (seconds := int(headers.get("quorate-keep", KEEP_SECONDS))) > KEEP_SECONDS_MAX:
+    seconds = encode_retention(int(headers["quorate-keep"]) if "quorate-keep" in headers else None)
+    if seconds > KEEP_SECONDS_MAX:
         raise Problem("bad-request", f"the header quorate-keep must be at most {KEEP_SECONDS_MAX}")
     return with_key(operation, key[1:-1] if len(key) > 2 and key[0] == key[-1] == '"' else key, seconds)
 

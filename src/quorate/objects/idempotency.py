@@ -18,6 +18,7 @@ from quorate.objects.methods import Method
 
 KEY_LENGTH_MAX: Final = 255
 KEEP_SECONDS: Final = 86_400
+"""Stands for the default retention: a day, which replicas extend from state format 7 on."""
 KEEP_SECONDS_MAX: Final = 30 * KEEP_SECONDS
 KEYED: Final = encode_plain([("", "", "*once", None)])[:-1]
 """The bytes before a `Keyed`. Together they are a call that older state formats refuse."""
@@ -39,27 +40,38 @@ _decode: Final = msgspec.msgpack.Decoder(Keyed).decode
 
 
 @contextmanager
-def once(key: str, *, keep: float | timedelta = KEEP_SECONDS) -> Iterator[None]:
+def once(key: str, *, keep: float | timedelta | None = None) -> Iterator[None]:
     """Give an idempotency key to the write in a `with` block, in this thread or task and the tasks that it starts.
 
     Repeating the call with this key and equal arguments returns the first result, or raises the first exception, and
     changes nothing. Another write raises `KeyReused`: combine several with `together`. Reads and leases ignore the key.
 
     *key* has up to 255 characters, and is private to the client's organisation, or else to the client. The outcome is
-    kept for *keep* seconds: a day by default, and at most 30 days.
+    kept for 30 days. While the client's outcomes exceed 64 MiB, the oldest give way once they are a day old. With
+    *keep*, in seconds and at most 30 days, it lasts for that long, however many there are.
 
     Example: `with quorate.once("invoice-7"): book.pay("bob", 5)`
     """
     seconds = keep.total_seconds() if isinstance(keep, timedelta) else keep
     if not isinstance(key, str) or not 0 < len(key) <= KEY_LENGTH_MAX:
         raise ValueError(f"an idempotency key is text of 1 to {KEY_LENGTH_MAX} characters, such as `str(uuid4())`")
-    if not 0 < seconds <= KEEP_SECONDS_MAX:
+    if seconds is not None and not 0 < seconds <= KEEP_SECONDS_MAX:
         raise ValueError("`keep` must be positive, and at most 30 days")
-    token = current_key.set((key, math.ceil(seconds)))
+    token = current_key.set((key, encode_retention(seconds)))
     try:
         yield
     finally:
         current_key.reset(token)
+
+
+def encode_retention(seconds: float | None) -> int:
+    """Return `Keyed.seconds` for a retention, or for the default.
+
+    Older clients and replicas know the default as exactly a day. So a day that was asked for travels as a second more,
+    which is far less than the replicas' rounding of the expiry."""
+    if seconds is None:
+        return KEEP_SECONDS
+    return whole + 1 if (whole := math.ceil(seconds)) == KEEP_SECONDS else whole
 
 
 def with_key(operation: bytes, key: str, seconds: int = KEEP_SECONDS) -> bytes:

@@ -156,6 +156,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                     self.repeats = context.sequence_number, set()
                 self.repeats[1].add(self.positions.position)
                 return answer
+            attempt.make_room(rows := ChangedRows(self.table))
+            self.write(rows)
+            attempt.check_limit(self.table)
             if context.is_disk_full or self.disk_headroom[0] < outcomes.OVERHEAD_BYTES:
                 raise no_space()
         except (KeyReused, TooManyKeys, OSError) as error:
