@@ -122,3 +122,4 @@ HIDDEN_FIELDS: Final = 7  # in new versions of classes, watches leave out the fi
 GUARDED_DELETION: Final = 7  # in new versions of classes that name their caller, writers need a class's consent
 READERS_WITHOUT_SCRIPTS: Final = 7  # Redis denies scripts to each new read-only key
 EXTENDED_OUTCOMES: Final = 7  # an idempotency key without `keep` lasts 30 days, as far as its client has room
+WORD_ERRORS: Final = 7  # a word that fits neither as JSON nor as text gets the error of its JSON value

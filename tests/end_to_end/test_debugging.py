@@ -52,6 +52,10 @@ def test_a_class_is_called_inspected_and_reloaded(start_cluster, prices):
     assert objects(shop, *hold, "2", "buyer=\x1b[2J") == "5\n"
     assert 'File "ticket_shop.py", line 13, in hold\nZeroDivisionError' in objects(shop, *hold, "0", code=1)
     assert json.loads(objects(shop, *hold, "--json", code=1))["error"]["type"] == "TypeError"
+    for word, cause in (('{"n": 1', "Expecting ',' delimiter"), ('{"n": 1, "n": 50}', "the member 'n' is repeated")):
+        assert f"{word} was sent as text, since it cannot be read as JSON: {cause}" in objects(
+            shop, *hold, word, code=1
+        )
     assert "hold(count, buyer)" in objects(shop, "list")
     assert objects(shop, "list", "Event") == "gig\n"
     assert objects(shop, "show", "Event", "gig").startswith('buyers (1 in all)\n  "\\u001b[2J": 2\ntimer 1 at ')

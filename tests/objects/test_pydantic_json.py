@@ -176,6 +176,26 @@ def test_a_word_that_looks_like_a_number_may_be_text(more):
     assert "errors" in call_json(replica, cls, "take", **{WORDS: [("value", "101", 101)]}, **more)
 
 
+class Message(BaseModel):
+    id: UUID = Field(default_factory=uuid4)
+    content: str
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def _needs_an_object(cls, values):
+        return {"content": values.get("text"), **values}
+
+
+@pytest.mark.parametrize(
+    ("state_format", "message"),
+    [(6, "'str' object has no attribute 'get'"), (7, "Missing required field of Message - at `value.id`")],
+)
+def test_a_word_that_fits_neither_way_gets_the_error_of_its_json(state_format, message):
+    replica, text = Replica(cls := desk_for(Message)), '{"content": "hello"}'
+    replica.state_format = state_format
+    assert message in call_json(replica, cls, "take", **{WORDS: [("value", text, parse_word(text))]})["message"]
+
+
 class Notes(TypedDict):
     n: int
     pin: Hidden

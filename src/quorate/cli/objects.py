@@ -33,7 +33,7 @@ from quorate.objects.tracebacks import format_frames
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
 from quorate.objects.values.scopes import Scope
-from quorate.objects.words import WORDS, parse_word
+from quorate.objects.words import WORDS, parse_word, why_not_json
 from quorate.services.registry import has_classes
 from quorate.wording import printable
 
@@ -171,7 +171,7 @@ def call(
     words = {WORDS: list(map(_parse, arguments))}
     in_format_5 = None if method.startswith("*") else _call(kind, name, method + JSON_SUFFIX, words)
     answered = _invoke(directory, timeout, _call(kind, name, method, words), receipt, in_format_5)
-    result = _result_of(answered, as_json)
+    result = _result_of(answered, as_json, [text for _, text, _ in words[WORDS]])
     if as_json:
         print_json({"result": as_json_value(result)})
     else:
@@ -263,10 +263,10 @@ def _require_classes(directory: Path) -> None:
         raise ConfigurationError(f"{configuration.service} has no replicated classes: use `quorate invoke`")
 
 
-def _result_of(answered: Answered, as_json: bool) -> Any:
+def _result_of(answered: Answered, as_json: bool, words: Sequence[str] = ()) -> Any:
     answer = decode_answer(answered.result)
     if isinstance(answer, RaisedWithFrames):
-        _fail(answer, as_json)
+        _fail(answer, as_json, words)
     assert isinstance(answer, Returned)
     return codec.read(answer.values[0], Scope())
 
@@ -281,8 +281,11 @@ async def _knows(client: AsyncClient, method: str, timeout: float) -> bool:
     return isinstance(decode_answer(answer), Returned)
 
 
-def _fail(answer: RaisedWithFrames, as_json: bool) -> NoReturn:
+def _fail(answer: RaisedWithFrames, as_json: bool, words: Sequence[str]) -> NoReturn:
     error = describe_error(answer)
+    for word in words if error["origin"] == "arguments" else ():
+        if cause := why_not_json(word):
+            error["notes"].append(f"{word} was sent as text, since it cannot be read as JSON: {cause}")
     if as_json:
         print_json({"error": error})
     else:

@@ -37,6 +37,8 @@ NO_CLASSES: Final = Scope()
 _QUERY: Final = type_of(list[tuple[str, str, Any] | tuple[str, list[str], list[Any]]])
 """The `WORDS` of a GET. A repeated parameter has lists, which state format 5 refuses."""
 _PLAIN: Final = (int, str, bool, type(None))
+_OF_VALIDATORS: Final = (AttributeError, LookupError, TypeError, ValueError)
+"""What a validator raises if it gets text where it expects an object or a number."""
 
 
 class JsonMethod(Method):
@@ -106,17 +108,18 @@ class JsonMethod(Method):
 
     def _from_word(self, convert: Callable[[str, Any], Any], name: str, text: str, value: Any) -> Any:
         """Convert a word's JSON value, or else its text if an annotation asks for that."""
+        refusals = _OF_VALIDATORS if has_feature(features.WORD_ERRORS) else ()
         try:
             return convert(name, value)
         except Misfit:
             if self.types[name].hint is not Any:
-                with suppress(Misfit):
+                with suppress(Misfit, *refusals):
                     return convert(name, text)
             raise
         except ValueError:  # pydantic takes no number for text
             if type(value) in (dict, list) or not has_feature(features.DECLARED_CHECKS):
                 raise
-            with suppress(Misfit, ValueError):
+            with suppress(Misfit, ValueError, *refusals):
                 return convert(name, text)
             raise
 

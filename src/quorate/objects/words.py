@@ -32,15 +32,39 @@ from quorate.objects.values.scopes import Scope
 WORDS: Final = "*words"
 """Pseudo-argument that carries a command line's arguments, each as (parameter name or None, text, parsed JSON)."""
 _WORDS: Final = type_of(list[tuple[str | None, str, Any]])
+_NOT_JSON: Final = (ValueError, ArithmeticError, RecursionError)
 
 
 def parse_word(text: str) -> Any:
     """Parse JSON with exact numbers, or else return the text. The client does this, as limits differ between Python
     versions."""
     try:
-        return json.loads(text, parse_float=Decimal, parse_constant=str)
-    except (ValueError, ArithmeticError, RecursionError):
+        return _parse(text)
+    except _NOT_JSON:
         return text
+
+
+def why_not_json(text: str) -> str | None:
+    """Return why a word that begins like an object or an array stays text, or None for any other word."""
+    try:
+        _parse(text)
+    except _NOT_JSON as error:
+        return str(error) if text.lstrip().startswith(("{", "[")) else None
+    return None
+
+
+def _parse(text: str) -> Any:
+    return json.loads(text, parse_float=Decimal, parse_constant=str, object_pairs_hook=unique_members)
+
+
+def unique_members(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Build a JSON object. Raises ValueError for a repeated member, of which `json` would keep only the last."""
+    members = {}
+    for name, value in pairs:
+        if name in members:
+            raise ValueError(f"the member {name!r} is repeated")
+        members[name] = value
+    return members
 
 
 def bound_words(method: Method, words: Any) -> dict[str, Any]:
