@@ -16,7 +16,7 @@ import quorate
 
 @quorate.replicated
 class Auction:
-    count: int = 0
+    count = 0
     _bids: dict[str, int] = {}
 
     def bid(self, amount: int) -> None:
@@ -43,6 +43,7 @@ def test_ordinary_keys_neither_see_private_fields_nor_delete(start_cluster, tmp_
 
     with quorate.connect_sync("bidder") as bidder, quorate.connect_sync("auditor") as auditor:
         (vase := bidder.open(auction, "vase")).bid(730)
+        assert not hasattr(vase, "count")
         seen = next(auditor.watch(auditor.open(auction, "vase")))
         assert vars(seen) == {"count": 1}
         assert not hasattr(seen, "_bids")
