@@ -245,9 +245,6 @@ class Switchboard:
     def abort(self, link: int) -> None:
         """End a link now."""
 
-    def let_go(self, link: int) -> None:
-        """Close the socket in a process that was forked. The parent process goes on with it."""
-
     def route(self, client: bytes, is_request: bool, number: int) -> int | None:
         """`Roster.origin`, for compiled links."""
 

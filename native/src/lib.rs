@@ -30,7 +30,7 @@ mod watchdog;
 mod wire;
 
 /// Changes whenever a function or a class of this module changes. `quorate.native.INTERFACE` has to be the same.
-const INTERFACE: u32 = 79;
+const INTERFACE: u32 = 80;
 
 #[pymodule]
 fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {

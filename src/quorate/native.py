@@ -16,7 +16,7 @@ import os
 import sys
 from typing import Final
 
-INTERFACE: Final = 79
+INTERFACE: Final = 80
 """Interface version that the extension must match."""
 
 

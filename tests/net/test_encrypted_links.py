@@ -1,6 +1,7 @@
 """Links with somebody on the path, and with peers of release 0.6."""
 
 import asyncio
+import os
 from contextlib import asynccontextmanager
 
 import pytest
@@ -77,6 +78,25 @@ def test_nobody_on_the_path_gets_a_clear_link(make_members, run, state_format, p
             assert [link.peer.is_outdated for link in at_replica.links + at_client.links] == [False, False]
             assert sum(listener.counters.values()) >= 2, "a refusal, and then the link"
         assert not interceptor.has_seen(b"secret")
+
+    run(scenario())
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")  # other tests may have left threads
+def test_a_forked_child_cannot_use_a_nonce_of_its_parent(members, run):
+    async def scenario():
+        async with intercepted_link(members, Interceptor()) as (at_replica, at_client, _):
+            link = await at_client.opened()
+            if (child := os.fork()) == 0:
+                try:
+                    link.send(b"from the child", at_once=True)
+                finally:
+                    os._exit(0)
+            os.waitpid(child, 0)
+
+            link.send(b"from the parent")
+            await at_replica.until(lambda recorder: recorder.frames)
+            assert at_replica.frames == [b"from the parent"]
 
     run(scenario())
 

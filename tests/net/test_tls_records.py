@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import os
 import ssl
 import warnings
@@ -295,18 +294,15 @@ def test_ctrl_c_inside_of_tls_reaches_the_program(
     assert there.reasons == ["connection lost: a signal has interrupted TLS"]
 
 
-def files_closed_in_a_child_by(action: Callable[[], None]) -> int:
+def sockets_lost_by_a_child() -> int:
+    def sockets() -> int:
+        return sum(path.is_socket() for path in list(Path("/proc/self/fd").iterdir()))
+
+    before = sockets()
     with warnings.catch_warnings(action="ignore", category=DeprecationWarning):  # other tests may have left threads
         child = os.fork()
     if child == 0:
-        closed = 0
-        gc.disable()  # it would close files that other tests have left
-        try:
-            before = len(list(Path("/proc/self/fd").iterdir()))
-            action()
-            closed = before - len(list(Path("/proc/self/fd").iterdir()))
-        finally:
-            os._exit(closed)
+        os._exit(before - sockets())
     return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
 
@@ -318,7 +314,7 @@ def test_a_process_that_is_forked_inside_of_tls_lets_the_connection_go(
     there, closed, open_records = make_recorder(), [], tls.Records.open
 
     def fork_and_open(records: tls.Records, data: bytes) -> tuple[bytes, bool]:
-        closed.append(files_closed_in_a_child_by(there.link.let_go))
+        closed.append(sockets_lost_by_a_child())
         return open_records(records, data)
 
     async def scenario() -> None:
@@ -328,7 +324,7 @@ def test_a_process_that_is_forked_inside_of_tls_lets_the_connection_go(
             monkeypatch.setattr(tls.Records, "open", fork_and_open)
             client.writer.write(client.seal(frame(b"the parent goes on")))
             await there.until(lambda recorder: recorder.frames == [b"the parent goes on"])
-            assert closed == [1]
+            assert closed[0] >= 1
 
     run(scenario())
 

@@ -147,11 +147,6 @@ impl Switchboard {
         self.end(link, End::Here);
     }
 
-    /// Closes the socket in a process that was forked. The parent goes on with it, so the poller, which both share, keeps it.
-    fn let_go(&mut self, link: u64) {
-        self.links.get_mut(&link).map(|link| link.end());
-    }
-
     /// A client has asked by this link how the replica is, or for something else.
     #[pyo3(name = "note")]
     fn note_from_python(&mut self, link: u64, takes_part: bool) {

@@ -413,12 +413,6 @@ class AsyncClient:
             client.close()
             await client.wait_closed()
 
-    def let_go(self) -> None:
-        """Close the sockets inherited by a forked child, without affecting the parent's connections."""
-        self._replicas.let_go()
-        if self._bulk is not None:
-            self._bulk.let_go()
-
     def _twin(self) -> AsyncClient:
         key_pair, limits, link_limits, credentials = self._made_of
         return AsyncClient(key_pair, self.configuration, limits, link_limits, credentials)

@@ -191,10 +191,8 @@ class ClientThread:
                 paused.wait(_PAUSE_SECONDS, is_cooperative=False)
 
     def leave_to_parent(self) -> None:
-        """In a forked child, which lacks the thread, close the inherited sockets and fail the inherited jobs."""
+        """In a forked child, which lacks the thread, fail the inherited jobs. `net.forks` closes the sockets."""
         _of_the_parent.append(self)
-        if not self.ended.is_done:
-            self.connected.result().let_go()
         for job in self._jobs.copy():
             job.is_of_parent = True
             job.fail(RequestFailed("the process was forked during the call: only the parent gets its outcome"))

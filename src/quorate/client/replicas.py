@@ -244,12 +244,6 @@ class Replicas:
             self._opened.clear()
             await self._opened.wait()
 
-    def let_go(self) -> None:
-        """Close the sockets inherited by a forked child, without affecting the parent's connections."""
-        for dialer in self._dialers:
-            if dialer.link is not None:
-                dialer.link.let_go()
-
     def close(self) -> None:
         """Close all links."""
         for dialer in self._dialers:

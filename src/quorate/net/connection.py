@@ -7,13 +7,12 @@ handed over together.
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
 from quorate.messages.reasons import Code
+from quorate.net import forks
 from quorate.net.cipher import Cipher, InvalidRecord, LinkKeys
 from quorate.net.framing import PREFIX_BYTES, FrameBuffer, FrameTooLarge
 from quorate.net.handshake import Peer
@@ -212,11 +211,6 @@ class Link:
             self._close_reason = reason
             self._cut()
 
-    def let_go(self) -> None:
-        """Close a forked child's copy of the socket, without notifying the peer. Otherwise the connection would stay
-        open after the parent closes it."""
-        raise NotImplementedError
-
     def data_received(self, data: bytes) -> None:
         """Process received bytes."""
         raise NotImplementedError
@@ -226,6 +220,7 @@ class Link:
         if self._is_gone:
             return
         self._is_gone = True
+        forks.forget(self)
         if self._close_reason is None:
             self._close_reason = CLOSED_THERE if exc is None else self._record_failure(exc)
         if self._abort_handle is not None:
@@ -280,6 +275,7 @@ class StreamLink(Link, asyncio.Protocol):
         self._outbox = _Outbox(write, limits.queue_bytes_max, self._counters)
         self._reading = _Reading(transport, meter)
         transport.set_write_buffer_limits(_WRITE_BUFFER_BYTES)
+        forks.close_on_fork(self, self._open_descriptor)
 
     @property
     def counters(self) -> LinkCounters:
@@ -310,11 +306,6 @@ class StreamLink(Link, asyncio.Protocol):
             self._counters.dropped += 1
             return False
         return True
-
-    def let_go(self) -> None:
-        """Close a forked child's copy of the socket."""
-        with suppress(OSError):
-            os.close(self._transport.get_extra_info("socket").fileno())
 
     def _finish(self) -> None:
         self._outbox.flush()

@@ -9,10 +9,10 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Callable
-from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from quorate import native
+from quorate.net import forks
 from quorate.net.cipher import LinkKeys
 from quorate.net.connection import FrameBytesMax, Link, LinkCounters, LinkHandler
 from quorate.net.handshake import Peer
@@ -174,9 +174,9 @@ class CompiledLink(Link):
         self._sockets = switchboard.sockets
         self._number = number
         self._descriptor = descriptor
-        self._socket_status = os.fstat(descriptor)
         self._final_counters: LinkCounters | None = None
         """The counters at the time of closing; None while the link is open."""
+        forks.close_on_fork(self, descriptor)
 
     @property
     def counters(self) -> LinkCounters:
@@ -235,17 +235,6 @@ class CompiledLink(Link):
     def note(self, takes_part: bool) -> None:
         """Record whether the client on this link sent a request (*takes_part*) or only a status query."""
         self._sockets.note(self._number, takes_part)
-
-    def let_go(self) -> None:
-        """Close a forked child's copy of the socket."""
-        try:
-            self._sockets.let_go(self._number)
-        except RuntimeError:
-            # Another thread forked while `ssl` had released the GIL, so the native object stays borrowed in this child.
-            # If it had just closed the socket, the descriptor may belong to another file by now.
-            with suppress(OSError):
-                if os.path.samestat(os.fstat(self._descriptor), self._socket_status):
-                    os.close(self._descriptor)
 
     def _finish(self) -> None:
         self._sockets.close(self._number)
