@@ -20,6 +20,7 @@ class ExitCode(IntEnum):
     NO_RECEIPT = 6, "an operation was executed, and has no receipt"
     OTHER_RESULTS = 7, "data were restored, but some results differ from the acknowledged ones"
     GAP = 8, "the history in a folder of backups has a gap"
+    INCOMPLETE = 9, "a backup from folders may lack acknowledged operations"
 
     def __new__(cls, number: int, meaning: str) -> Self:
         """Keep the meaning out of the value."""

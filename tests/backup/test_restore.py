@@ -12,18 +12,22 @@ from msgspec.structs import replace
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.backup import restore as restoring
 from quorate.backup.restore import UNFINISHED_FILE, Restored, Restorer, Wanted
+from quorate.backup.revocations import note_revocations
+from quorate.backup.tail import of_kind
 from quorate.backup.verification import anchor_of, open_backup
 from quorate.cli import up
 from quorate.config import Settings
+from quorate.core.approvals import Approvals
 from quorate.core.effects import SendReply
 from quorate.core.replica import Replica
-from quorate.core.tables import TablesSnapshot
+from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.errors import AuthenticationFailed, BackupRefused, ConfigurationError
 from quorate.folders import folder as folders
 from quorate.folders.folder import ClusterFolder, load_client, load_cluster, load_replica, renew_incarnation
 from quorate.messages.access import AccessRow, Grant, decode_rows, encode_access
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import Outcome, Reply, Request
+from quorate.messages.records import CheckpointRecord
 from quorate.runtime.disk.durability import NOT_RESTORED, find, storage_of
 from quorate.runtime.lifetime import AlreadyRunning, hold_folder, mark_started
 from quorate.services.counter import CounterService
@@ -452,3 +456,19 @@ def test_an_older_state_gets_the_format_that_clients_read_in_the_new_file(tmp_pa
     file.write_bytes(make_backup(old, tables=replace(tables_of(old.configuration), state_format=3)).data)
     new = restore_new(file, tmp_path / "new", old.path).cluster
     assert start(new.replica(0)).core.tables.state_format == new.configuration.state_format > 3
+
+
+def test_the_remaining_administrators_can_approve(own: ClusterFolder, tmp_path: Path) -> None:
+    tables, gone = tables_of(own.configuration), AccessRow(Grant(bytes(32), "gone", is_administrator=True))
+    access = encode_access((gone, *decode_rows(tables.access)))
+    (file := tmp_path / "file").write_bytes(
+        make_backup(own, tables=replace(tables, access=access, approvals=Approvals(2).encode())).data
+    )
+    note_revocations(own.client(), [gone.grant.public_key])
+
+    restored = restore_into(file, own.path, own.path, may_replace=True)
+
+    assert gone.grant not in restored.admitted
+    approvals, (record,) = Approvals(), of_kind(CheckpointRecord, find(load_replica(own.replica(0))).records)
+    approvals.restore(decode_snapshot(record.tables).approvals)
+    assert approvals.policy.needed == 1

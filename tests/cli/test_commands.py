@@ -43,7 +43,7 @@ def test_the_help_lists_all_commands_and_imports_none(monkeypatch: pytest.Monkey
     assert result.exit_code == 0
     sections = re.findall(r"^(\w.*):\n((?:  .*\n)+)", result.output, re.MULTILINE)
     listed = {title: re.findall(r"^  (\w\S*)", lines, re.MULTILINE) for title, lines in sections if title != "Options"}
-    assert listed.popitem() == ("Exit codes", list("012345678")), "they come last"
+    assert listed.popitem() == ("Exit codes", list("0123456789")), "they come last"
     assert listed == {title: list(group) for title, group in GROUPS.items()}
     assert [name for name in COMMANDS if name not in result.output] == ["lab-replica"]
 

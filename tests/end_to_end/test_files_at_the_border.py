@@ -141,5 +141,5 @@ def test_folders_that_end_at_a_border_do_not_pass_for_a_whole_cluster(start_clus
     cluster.end()
     file.rmdir()
     kept.rename(file)
-    assert "may be missing: it ends with a change" in done("backup", *folders[2:], tmp_path / "early")
+    assert "may be missing: it ends with a change" in done("backup", *folders[2:], tmp_path / "early", code=9)
     assert "WARNING" not in done("backup", *folders[1:3], tmp_path / "whole")

@@ -191,7 +191,9 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
     advice = operator.run("quorate status shop", code=1)
     assert advice.index("quorate backup rescued/replica-*") < advice.index("--renew")
     operator.kill()
-    assert "WARNING: acknowledged operations may be missing" in operator.run("quorate backup replica-[01] few.backup")
+    assert "WARNING: acknowledged operations may be missing" in operator.run(
+        "quorate backup replica-[01] few.backup", code=9
+    )
 
     printed = operator.follow("trouble.md", "Disaster recovery")
     assert "by the folders of replicas 1, 2: all that was acknowledged" in printed

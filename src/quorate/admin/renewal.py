@@ -8,6 +8,8 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
 from quorate.admin import added_clients
 from quorate.admin.founding import certify_self
 from quorate.admin.newcomers import retiring_former
@@ -23,6 +25,8 @@ from quorate.auth.certificates import (
 from quorate.auth.files import new_folder, write_new
 from quorate.auth.keyfile import is_encrypted, new_salt, read_seed, render_key
 from quorate.auth.keys import SEED_BYTES
+from quorate.backup.restore import write_clients
+from quorate.backup.revocations import describe_admitted, note_revocations, revocations_known_to
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
@@ -64,14 +68,30 @@ def remedy_for(configuration: ClusterConfiguration) -> str:
     )
 
 
-def start_new_history(cluster: ClusterFolder) -> ClusterFolder:
+def start_new_history(cluster: ClusterFolder, ui: UI) -> ClusterFolder:
     """Reset *cluster* to a new, empty incarnation, discarding the replicas' storage. All replicas must be stopped."""
     with retiring_former(cluster.path):
-        renewed = renew_incarnation(cluster)
+        renewed = renew_incarnation(_without_revoked(cluster, ui))
     for folder in cluster.replicas():
         forget_start(folder)
         forget_storage(folder)
     return renewed
+
+
+def _without_revoked(cluster: ClusterFolder, ui: UI) -> ClusterFolder:
+    """Remove the revoked clients from the initial access table, in every member's file."""
+    revoked = revocations_known_to(cluster.client())
+    if load_client(cluster.client(), ui.passphrase)[0].public_key in revoked:
+        raise ConfigurationError(f"{cluster.client()} was revoked, for good: make a new cluster in another folder")
+    note_revocations(cluster.client(), revoked)
+    clients = tuple(one for one in cluster.configuration.clients if bytes.fromhex(one.public_key) not in revoked)
+    if clients != cluster.configuration.clients:
+        cluster = cluster._replace(configuration=replace(cluster.configuration, clients=clients))
+        try:
+            write_clients(cluster)
+        except OSError as error:
+            raise ConfigurationError(f"{cluster.path} cannot be written: {error.strerror}") from error
+    return cluster
 
 
 def renew(directory: Path, ui: UI) -> None:
@@ -82,8 +102,9 @@ def renew(directory: Path, ui: UI) -> None:
     with ExitStack() as stack:
         for folder in (directory, *cluster.replicas()):
             stack.enter_context(hold_folder(folder))
-        start_new_history(cluster)
+        cluster = start_new_history(cluster, ui)
     ui.tell(f"{directory} has a new incarnation, which starts empty; keys, addresses and settings are as they were")
+    ui.tell(describe_admitted(cluster.configuration.grants()))
     _explain(cluster, ui)
 
 

@@ -29,10 +29,12 @@ from quorate.backup import classes, stored, trust
 from quorate.backup.differences import Difference, checksums_in, disputed_batches, other_results
 from quorate.backup.file import BackupReader, canonical_tables
 from quorate.backup.replay import Executor, State, configuration_after
+from quorate.backup.revocations import note_revocations, revocations_known_to
 from quorate.backup.verification import Anchor, Summary, verify
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration, Settings
 from quorate.contract.hooks import hooks_of
 from quorate.core import approvals, members
+from quorate.core.access import AccessTable
 from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
 from quorate.core.tables import TablesSnapshot
@@ -116,6 +118,8 @@ class Restored(NamedTuple):
     """Whether old clients need the new `authority.pem`."""
     module: FilePath | None
     """The file of the replicated classes, if it was made from the backup."""
+    admitted: Sequence[Grant]
+    """The clients that may use the cluster."""
     skipped: tuple[int, ...] = ()
     """The batches skipped at the operator's request."""
     different: Sequence[Difference] = ()
@@ -260,15 +264,18 @@ class Restorer:
         return executor.state()
 
     def _first_tables(
-        self, state: State, configuration: ClusterConfiguration, client: bytes, number: int
+        self, state: State, configuration: ClusterConfiguration, folder: FilePath, number: int
     ) -> tuple[TablesSnapshot, str | None]:
-        """The tables of the first checkpoint, and the name under which *client* was added, if it was unknown."""
+        """The tables of the first checkpoint, and the name under which the client in *folder* was added, if it was."""
+        client = load_client(folder, self._passphrase_of)[0].public_key
+        revoked = set().union(*map(revocations_known_to, {folder, self._anchor.folder or folder}))
         # Clients take the features of the file's format for granted, so the state must not be older.
         tables = replace(state.tables, state_format=max(state.tables.state_format, configuration.state_format))
-        tables, administrator = _let_in(tables, client)
+        tables, administrator = _let_in(_shut_out(tables, revoked, number), client)
+        note_revocations(folder, revoked)
         if tables.state_format >= features.APPROVALS:
             # A new administrator needs no approval: it has the keys of all replicas.
-            table = approvals.for_new_incarnation(tables.approvals, 1 if administrator else None)
+            table = approvals.for_new_incarnation(tables.approvals, 1 if administrator else _approvals_left(tables))
             subject = f"administrator {administrator}; " * bool(administrator) + restored_until(state)
             log = approvals.with_restore(table, number, self._time, (client,), subject)
             tables = replace(tables, approvals=log)
@@ -280,8 +287,7 @@ class Restorer:
         """Write each replica's initial storage, and verify it by loading it."""
         interval = configuration.settings.checkpoint_interval
         number = max(1, -(-state.sequence_number // interval)) * interval
-        client, _ = load_client(cluster.client(), self._passphrase_of)
-        tables, administrator = self._first_tables(state, configuration, client.public_key, number)
+        tables, administrator = self._first_tables(state, configuration, cluster.client(), number)
         clients, left_out = _list_clients(tables)
         if set(clients) != set(configuration.clients):
             configuration = replace(configuration, clients=clients)
@@ -308,7 +314,9 @@ class Restorer:
             read_back(replica, number, digest)
         begun = cluster._replace(configuration=configuration)
         skipped = tuple(sorted(set(self._choices.skipped)))
-        return Restored(begun, summary, digest, administrator, left_out, False, self._module, skipped, self.different)
+        admitted = [row.grant for row in decode_rows(tables.access) if not row.revoked_at]
+        outcome = left_out, False, self._module, admitted, skipped, self.different
+        return Restored(begun, summary, digest, administrator, *outcome)
 
 
 def restored_until(state: State) -> str:
@@ -395,6 +403,24 @@ def _authenticator(replica: ReplicaFolder) -> ReplicaAuthenticator:
     return ReplicaAuthenticator(replica.replica_id, replica.key_pair, replica.configuration)
 
 
+def _shut_out(tables: TablesSnapshot, revoked: set[bytes], number: int) -> TablesSnapshot:
+    """Revoke those of the clients that were revoked after the backup."""
+    rows = (
+        AccessRow(row.grant, row.revoked_at or number) if row.grant.public_key in revoked else row
+        for row in decode_rows(tables.access)
+    )
+    sessions = {key: row for key, row in tables.rows.items() if key not in revoked}
+    return replace(tables, access=encode_access(tuple(rows)), rows=sessions)
+
+
+def _approvals_left(tables: TablesSnapshot) -> int:
+    """Return the approvals that a change needs, or as many as the remaining administrators can give."""
+    access, table = AccessTable(()), approvals.Approvals()
+    access.restore(tables.access)
+    table.restore(tables.approvals)
+    return min(table.policy.needed, access.count_parties(access.administrators()))
+
+
 def _let_in(tables: TablesSnapshot, client: bytes) -> tuple[TablesSnapshot, str | None]:
     """Reset the tables for a new incarnation, and add *client* as an administrator if it is unknown.
 
@@ -404,9 +430,7 @@ def _let_in(tables: TablesSnapshot, client: bytes) -> tuple[TablesSnapshot, str 
     rows = {row.grant.public_key: row for row in decode_rows(tables.access)}
     present = rows.get(client)
     if present is not None and present.revoked_at:
-        raise ConfigurationError(
-            "the folder's client was revoked in the history that is restored, for good: restore into a new folder"
-        )
+        raise ConfigurationError("the folder's client was revoked, for good: restore into a new folder")
     if present is not None:
         return tables, None
     taken = {row.grant.name for row in rows.values() if not row.revoked_at}
@@ -489,7 +513,7 @@ def _write_configuration(cluster: ClusterFolder) -> None:
         replace_file(folder / CLUSTER_FILE, text, 0o644)
 
 
-def _write_clients(cluster: ClusterFolder) -> None:
+def write_clients(cluster: ClusterFolder) -> None:
     """Let every member's `cluster.toml` list the clients of *cluster*. A file that does so already stays as it is."""
     for folder, _, _ in cluster.members():
         own = load_configuration(folder)
@@ -508,7 +532,7 @@ def _mend_unfinished(directory: FilePath) -> None:
     """Make the members' client lists consistent again after an interrupted restore."""
     if (directory / UNFINISHED_FILE).exists():
         try:
-            _write_clients(ClusterFolder(directory, load_configuration(directory / CLIENT_FOLDER)))
+            write_clients(ClusterFolder(directory, load_configuration(directory / CLIENT_FOLDER)))
         except OSError as error:
             raise ConfigurationError(f"{directory} cannot be written: {error.strerror or error}") from error
 
@@ -521,7 +545,7 @@ def _change_over(cluster: ClusterFolder, configuration: ClusterConfiguration, co
         remedy = f"Run `{shlex.join(command)}`, with any other options that you gave to `restore`"
         replace_file(marker, f"A restore or repair was interrupted. {remedy}\n", 0o644)
         sync_folder(cluster.path)
-        _write_clients(begun := cluster._replace(configuration=configuration))
+        write_clients(begun := cluster._replace(configuration=configuration))
         renew_incarnation(begun, incarnation)
         for folder in cluster.replicas():
             forget_start(folder)

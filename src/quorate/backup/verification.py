@@ -110,24 +110,42 @@ class Summary(NamedTuple):
     @property
     def may_be_missing(self) -> str | None:
         """Describe what a backup made from too few folders may lack."""
-        if self.tail is None:
-            return None
         needed = witnesses_needed(self.configuration.replica_count)
-        if may_have_gone_on(self.configuration, {*self.tail.witnesses, *self.tail.copies}, self.successors):
-            return (
-                "acknowledged operations may be missing: it ends with a change, and the cluster may have gone on. To "
-                f"be sure takes the whole folders of {witnesses_needed(len(self.successors))} of "
-                + ", ".join(member.name for member in self.successors)
-            )
-        if len(self.tail.witnesses) >= needed:
-            return None
-        if len(self.tail.witnesses) + len(self.tail.copies) >= needed:
+        if self.loss is None and self.tail is not None and len(self.tail.witnesses) < needed:
             return "it is complete if its maker is to be believed, who read copies of folders that could not sign"
-        known = f", and the cluster had come to {self.tail.highest:,}" if self.tail.highest > self.last else ""
+        return self.loss
+
+    @property
+    def loss(self) -> str | None:
+        """Say why acknowledged operations may be missing, even if the backup's makers are honest."""
+        return _loss(self.configuration, self.sequence_number, self.tail, self.successors)
+
+
+def loss_in(reader: BackupReader, anchor: Anchor) -> str | None:
+    """Return `Summary.loss`, for which the header is enough. Raises BackupRefused."""
+    _, tail = check_signatures(reader, anchor)
+    return _loss(reader.configuration, reader.description.sequence_number, tail, _successors_of(reader))
+
+
+def _loss(
+    configuration: ClusterConfiguration, checkpoint: int, tail: Uncertified | None, successors: tuple[Member, ...]
+) -> str | None:
+    if tail is None:
+        return None
+    if may_have_gone_on(configuration, {*tail.witnesses, *tail.copies}, successors):
         return (
-            f"acknowledged operations may be missing: completeness needs the intact folders of {needed} replicas, "
-            f"and this backup has {len(self.tail.witnesses)}. It ends at sequence number {self.last:,}{known}"
+            "acknowledged operations may be missing: it ends with a change, and the cluster may have gone on. To "
+            f"be sure takes the whole folders of {witnesses_needed(len(successors))} of "
+            + ", ".join(member.name for member in successors)
         )
+    needed, last = witnesses_needed(configuration.replica_count), checkpoint + tail.batches
+    if len(tail.witnesses) + len(tail.copies) >= needed:
+        return None
+    known = f", and the cluster had come to {tail.highest:,}" if tail.highest > last else ""
+    return (
+        f"acknowledged operations may be missing: completeness needs the intact folders of {needed} replicas, "
+        f"and this backup has {len(tail.witnesses)}. It ends at sequence number {last:,}{known}"
+    )
 
 
 def configuration_at(path: FilePath) -> ClusterConfiguration:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, Final, Literal, NamedTuple
 
@@ -27,8 +27,9 @@ from quorate.backup.live import Tell
 from quorate.backup.offline import back_up_folders, is_replicas_folder
 from quorate.backup.repair import execute_batches
 from quorate.backup.restore import Choices, Restorer, Wanted
+from quorate.backup.revocations import describe_admitted, revocations_known_to
 from quorate.backup.trust import is_believed
-from quorate.backup.verification import Anchor, anchor_of, configuration_at, open_backup, verify
+from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, loss_in, open_backup, verify
 from quorate.cli.common.archives import (
     Moment,
     parse_moment,
@@ -71,6 +72,7 @@ from quorate.exit_codes import ExitCode
 from quorate.folders.folder import AUTHORITY_FOLDER
 from quorate.host.writing import put_in_place
 from quorate.local.addresses import LOOPBACK, free_ports
+from quorate.messages.access import decode_rows
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.wording import counted
 
@@ -147,8 +149,8 @@ def backup(
     acknowledged so far. No single replica is trusted: the data is verified against a quorum's signatures.
 
     For a stopped cluster: name the folders that its replicas ran from, as many as you have. If f + 1 of them are
-    intact, all that was acknowledged is in the backup; otherwise it says what may be missing. All but one may be copies
-    without their private keys.
+    intact, all that was acknowledged is in the backup; otherwise it is written, and the exit code is 9. All but one may
+    be copies without their private keys.
 
     The backup includes the source of replicated classes, from the replicas or their folders. FILE is readable by you
     alone. No private key is in it.
@@ -161,7 +163,7 @@ def backup(
 
     Exit codes: 0 FILE can be restored; 1 it was refused, timed out, or lacks a version of the classes; 2 DIRECTORY or
     FILE is wrong; 7 made for a repair, but some results differ from the acknowledged ones; 8 the folder's history has
-    a gap, and a full backup was made.
+    a gap, and a full backup was made; 9 FILE was written, but may lack acknowledged operations.
     """
     directory = directories[0]
     is_offline = len(directories) > 1 or is_replicas_folder(directory)
@@ -187,6 +189,15 @@ def backup(
     report_backup(file, summary, anchor, result._replace(remarks=remarks), [], as_json)
     refuse_lacking(file, summary.lacking_versions)
     exit_if_different(result.different, as_json)
+    _exit_if_incomplete(summary)
+
+
+def _exit_if_incomplete(summary: Summary) -> None:
+    if summary.loss is not None:
+        click.echo(
+            "Look for more folders, and back up again. Otherwise `quorate restore` needs --accept-loss.", err=True
+        )
+        raise SystemExit(ExitCode.INCOMPLETE)
 
 
 def _add_to_folder(directory: Path, folder: Path, schedule: Schedule, timeout: float, as_json: bool) -> None:
@@ -242,7 +253,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     Example:  quorate verify shop.backup --keys quorate-data
 
     Exit codes: 0 it is valid; 1 it is damaged, not vouched for by these keys, or lacks a version of the classes; 2 FILE
-    is not a backup, or an option is wrong.
+    is not a backup, or an option is wrong; 9 it is valid, but may lack acknowledged operations.
     """
     keys = keys_or_default(keys, wanted)
     if file.is_dir():
@@ -260,6 +271,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
         print_summary(summary, anchor, not summary.lacking_versions)
         warn(summary)
     refuse_lacking(file, summary.lacking_versions)
+    _exit_if_incomplete(summary)
 
 
 @click.command("restore", cls=ClusterCommand)
@@ -299,6 +311,9 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
 @click.option("--certified", is_flag=True, help="Restore only the quorum-signed checkpoint, without later batches.")
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
 @click.option("--adopt", is_flag=True, help="Continue with the service's current code, even if results differ.")
+@click.option(
+    "--accept-loss", is_flag=True, help="Restore a backup from folders that may lack acknowledged operations."
+)
 @_json
 @passphrase_option
 def restore(
@@ -313,6 +328,7 @@ def restore(
     certified: bool,
     skip: tuple[int, ...],
     adopt: bool,
+    accept_loss: bool,
     as_json: bool,
     **new: Any,
 ) -> None:
@@ -323,7 +339,7 @@ def restore(
     Without --keys or --fingerprint, the backup is verified with that cluster's keys.
 
     Clients keep their keys, and need the new cluster.toml. The client in DIRECTORY becomes an administrator. Everything
-    written after the backup is lost.
+    written after the backup is lost, but keys stay revoked if DIRECTORY or the folder of --keys knows of it.
 
     FILE may be the folder of `quorate backup --incremental`. With --before, a new DIRECTORY becomes a private copy that
     can run beside the cluster: one replica on a free local port, whose clock stands still so that nothing expires.
@@ -337,8 +353,8 @@ def restore(
               quorate restore shop.backup new-shop --keys shop/client --port-base 7200
               quorate restore backups past --keys shop --before 2350
 
-    Exit codes: 0 done; 1 the backup is damaged or not vouched for; 2 a file, a folder or an option is wrong, or the
-    cluster runs; 7 made with --adopt, but some results differ from the acknowledged ones.
+    Exit codes: 0 done; 1 the backup is damaged or not vouched for, or a loss was not accepted; 2 a file, a folder or an
+    option is wrong, or the cluster runs; 7 made with --adopt, but some results differ from the acknowledged ones.
     """
     options = _NewFolderOptions(**new)
     if (before is not None or live) and not file.is_dir():
@@ -358,7 +374,8 @@ def restore(
     elif file.is_dir():
         _restore_past(file, directory, keys, wanted, may_replace, before, live, options, as_json)
     else:
-        _restore_all(file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), options, as_json)
+        choices, ui = Choices(certified, skip, adopt), Terminal(as_json, accept_loss, "--accept-loss")
+        _restore_all(file, directory, keys, wanted, may_replace, choices, options, ui, as_json)
 
 
 def _restore_all(
@@ -369,11 +386,15 @@ def _restore_all(
     may_replace: bool,
     choices: Choices,
     options: _NewFolderOptions,
+    ui: Terminal,
     as_json: bool,
 ) -> None:
     exists, keys = _target(directory, keys, wanted, options)
-    with signals_as_ctrl_c(), open_backup(file) as reader, reading_bar("restoring", reader.size, not as_json) as tell:
+    with signals_as_ctrl_c(), open_backup(file) as reader, ExitStack() as stack:
         anchor = anchor_of(reader, keys, wanted)
+        if (loss := loss_in(reader, anchor)) is not None:
+            ui.confirm(f"Restore it, although {loss}?")
+        tell = stack.enter_context(reading_bar("restoring", reader.size, not as_json))
         restorer = Restorer(reader, anchor, tell, ask_passphrase, choices)
         restorer.on_batch = lambda number: tell(reader.size, f"executing batch {number:,}")
         if exists:
@@ -436,6 +457,7 @@ def _restore_past(
         for replica in restored.cluster.replicas():
             say(f"  start it: quorate replica {replica}")
         say(f"  read it as the client {restored.cluster.client()}")
+        say(describe_admitted(restored.admitted))
     else:
         print_next_steps(restored, not exists)
 
@@ -452,9 +474,14 @@ def _restore_own(
 ) -> None:
     if any(others):
         raise ConfigurationError(f"{cluster} says how it is restored: leave out the other options")
+    revoked, ui = revocations_known_to(folder), Terminal(as_json)
     with signals_as_ctrl_c():
-        replica, first = refounding.restore(file, folder, cluster, wanted, Terminal(as_json))
+        replica, first = refounding.restore(file, folder, cluster, wanted, ui)
     begun = fingerprint(replica.configuration)
+    admitted = [row.grant for row in decode_rows(first.state.tables.access) if not row.revoked_at]
+    ui.tell(describe_admitted(admitted))
+    for name in (one.name for one in admitted if one.public_key in revoked):  # the endorsed digest fixes the table
+        ui.warn(f"{name} was revoked after the backup, and the endorsers accepted that loss: revoke it again")
     if as_json:
         more = {"backup": summary_as_object(file, first.summary), **differences_as_json(first.different)}
         print_json({"directory": str(folder), "fingerprint": begun, **more})

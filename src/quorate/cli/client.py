@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from quorate.admin import added_clients, monitors
 from quorate.admin.certificates import authority_of, certifier
 from quorate.admin.connecting import connect
+from quorate.backup.revocations import note_revocations
 from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
@@ -30,6 +31,7 @@ from quorate.folders.folder import (
     CLIENT_FILE,
     CLUSTER_FILE,
     KEY_FILE,
+    client_folder_of,
     create_client,
     load_client,
     load_client_file,
@@ -360,18 +362,27 @@ def revoke(directory: Path, name_or_key: str | None, owner: str | None, as_json:
         return row, await access.revoke(row.grant.public_key)
 
     row, number = administer(directory, timeout, find_and_revoke)
+    _note_revoked(directory, [row.grant.public_key])
     name, key = row.grant.name, row.grant.public_key.hex()
     line = f"{name}, key {key[:KEY_DIGITS]}…, was revoked at sequence number {number}"
     _ChangedClient(name, key, number, [line]).show(as_json)
 
 
-def _revoke_owner(directory: Path, owner: str, as_json: bool, timeout: float) -> None:
-    async def find_and_revoke(access: Administration) -> int:
-        if not owner or all(row.grant.owner != owner for row in await access.rows()):
-            raise ConfigurationError(f"no key belongs to {owner!r}: quorate client list shows the organisations")
-        return await access.revoke_owner(owner)
+def _note_revoked(directory: Path, keys: list[bytes]) -> None:
+    try:
+        note_revocations(client_folder_of(directory), keys)
+    except ConfigurationError as error:
+        click.echo(f"WARNING: {error}; so only the replicas' folders know of this revocation", err=True)
 
-    number = administer(directory, timeout, find_and_revoke)
+
+def _revoke_owner(directory: Path, owner: str, as_json: bool, timeout: float) -> None:
+    async def find_and_revoke(access: Administration) -> tuple[list[bytes], int]:
+        if not owner or not (keys := [row.grant.public_key for row in await access.rows() if row.grant.owner == owner]):
+            raise ConfigurationError(f"no key belongs to {owner!r}: quorate client list shows the organisations")
+        return keys, await access.revoke_owner(owner)
+
+    keys, number = administer(directory, timeout, find_and_revoke)
+    _note_revoked(directory, keys)
     if as_json:
         print_json({"owner": owner, "sequence_number": number})
     else:

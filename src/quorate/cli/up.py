@@ -26,6 +26,7 @@ from quorate.admin.supervisor import Emit, Supervisor
 from quorate.auth.files import is_empty
 from quorate.backup.classes import has_versions
 from quorate.backup.restore import refuse_unfinished
+from quorate.backup.revocations import describe_admitted
 from quorate.cli.check import warnings_of
 from quorate.cli.common.directory import (
     ClusterCommand,
@@ -355,7 +356,9 @@ def _start_empty(cluster: ClusterFolder, here: dict[int, Path], why: str, emit: 
             f"stop {', '.join(elsewhere)} and move their folders here, or choose another --dir"
         )
     emit("notice", f"starting {cluster.path} empty: {why}")
-    return start_new_history(cluster)
+    cluster = start_new_history(cluster, Terminal())
+    emit("notice", describe_admitted(cluster.configuration.grants()))
+    return cluster
 
 
 def _why_empty(cluster: ClusterFolder, here: dict[int, Path]) -> str | None:

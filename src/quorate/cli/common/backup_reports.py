@@ -10,6 +10,7 @@ from quorate.backup.certificate import fingerprint
 from quorate.backup.history.parts import Part
 from quorate.backup.live import Result
 from quorate.backup.restore import Restored
+from quorate.backup.revocations import describe_admitted
 from quorate.backup.rotation import FULL
 from quorate.backup.verification import Anchor, Summary
 from quorate.cli.common.other_results import differences_as_json
@@ -118,6 +119,7 @@ def print_next_steps(restored: Restored, is_new: bool) -> None:
     cluster = restored.cluster
     if restored.administrator is not None:
         say(f"{cluster.client()} was added as the administrator {restored.administrator}; one approval is enough")
+    say(describe_admitted(restored.admitted))
     for name in restored.left_out:
         say(f"client {name} may use the cluster, but cannot be written into cluster.toml: its prefixes do not fit")
     if restored.module is not None:
@@ -189,6 +191,7 @@ def restored_as_object(file: Path, restored: Restored) -> dict[str, object]:
         "incarnation": restored.cluster.configuration.incarnation,
         "digest": restored.digest.hex(),
         "administrator": restored.administrator,
+        "admitted": [{"name": one.name, "public_key": one.public_key.hex()} for one in restored.admitted],
         "left_out": restored.left_out,
         "has_new_authority": restored.has_new_authority,
         "skipped": restored.skipped,

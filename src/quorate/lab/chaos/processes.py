@@ -207,7 +207,7 @@ class LocalMachines:
             summary = json.loads(await self.run("backup", *map(self._folder, replicas), file, "--replace", "--json"))
             if summary["may_be_missing"] is None:
                 break
-        await self.run("restore", file, self._cluster.path, "--replace")
+        await self.run("restore", file, self._cluster.path, "--replace", "--accept-loss")  # the checker judges that
         for name in (*CLIENTS[1:], *GATEWAYS):
             shutil.copy(self._cluster.client() / CLUSTER_FILE, self._cluster.path / name)
         await self.start_all(members)
@@ -219,7 +219,7 @@ class LocalMachines:
         output, errors = await child.process.communicate()
         with self._log(command) as log:
             os.write(log, output + errors)
-        if child.process.returncode != 0:
+        if child.process.returncode not in (ExitCode.OK, ExitCode.INCOMPLETE):
             raise QuorateError(
                 f"`quorate {command}`, {child.how_it_ended()}: {errors.decode(errors='replace').strip()}"
             )

@@ -1,0 +1,86 @@
+"""The revocations that a cluster's folders know. A restore and an empty start keep them (ACCESS-2).
+
+A replica's folder knows them from its log. An administrator's folder has a list, since logs may be elsewhere or gone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from quorate.auth.authenticator import ReplicaAuthenticator
+from quorate.auth.files import read_text
+from quorate.auth.keys import SEED_BYTES, KeyPair
+from quorate.backup.copies import load_copy
+from quorate.backup.latest_members import whole_log
+from quorate.backup.replay import configuration_after
+from quorate.backup.tail import batches_above, of_kind
+from quorate.backup.witnesses import Log
+from quorate.core.context import Core
+from quorate.core.execution import execute_request
+from quorate.core.tables import decode_snapshot
+from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage
+from quorate.folders.folder import CLIENT_FOLDER, identify, replica_folders
+from quorate.host.writing import replace_file
+from quorate.messages.access import Grant, decode_rows
+from quorate.messages.approvals import DIGITS
+from quorate.messages.records import CheckpointRecord
+from quorate.services.counter import CounterService
+
+REVOKED_FILE: Final = "revoked"
+"""The file in an administrator's folder with one revoked public key in each line."""
+
+
+def revocations_known_to(folder: Path) -> set[bytes]:
+    """Return the revoked keys that a member's folder knows. A cluster's `client` also asks the replicas beside it."""
+    revoked = _listed(folder)
+    for replica in replica_folders(folder.parent) if folder.name == CLIENT_FOLDER else [folder]:
+        with suppress(BackupRefused, ConfigurationError, MalformedMessage):  # it is damaged, or no replica's
+            revoked.update(_logged(whole_log(load_copy(replica, identify(replica).public_key))))
+    return revoked
+
+
+def note_revocations(folder: Path, keys: Collection[bytes]) -> None:
+    """Add *keys* to the list in an administrator's folder. Raises ConfigurationError."""
+    path, listed = folder / REVOKED_FILE, _listed(folder)
+    try:
+        if not listed.issuperset(keys):
+            replace_file(path, "".join(f"{key.hex()}\n" for key in sorted(listed.union(keys))), 0o644)
+    except OSError as error:
+        raise ConfigurationError(f"{path} cannot be written: {error.strerror}") from error
+
+
+def describe_admitted(grants: Iterable[Grant]) -> str:
+    """List the keys that may use a cluster, by name."""
+    lines = sorted(f"{one.name} ({one.public_key.hex()[:DIGITS]}…)" for one in grants)
+    return f"These keys may use it: {', '.join(lines)}. `quorate client revoke` shuts one out."
+
+
+def _listed(folder: Path) -> set[bytes]:
+    path = folder / REVOKED_FILE
+    try:
+        return set(map(bytes.fromhex, read_text(path, "restore its copy").split()))
+    except FileNotFoundError:
+        return set()
+    except (OSError, ValueError) as error:
+        raise ConfigurationError(f"{path} cannot be read as a list of public keys: {error}; correct it") from None
+
+
+def _logged(log: Log) -> Iterator[bytes]:
+    """Yield the keys that a replica's checkpoints have as revoked, and those that its later batches revoke."""
+    tables = {one.sequence_number: decode_snapshot(one.tables) for one in of_kind(CheckpointRecord, log.records)}
+    for snapshot in tables.values():
+        yield from (row.grant.public_key for row in decode_rows(snapshot.access) if row.revoked_at)
+    # Only session 0 changes the access table, and it never reaches the service. So any service will do.
+    configuration = configuration_after(log.stable, log.configuration)
+    silent = ReplicaAuthenticator(0, KeyPair(bytes(SEED_BYTES)), configuration)
+    core = Core(0, configuration, CounterService(), silent, tracing=False)
+    if log.stable in tables:
+        core.tables.restore(tables[log.stable])
+    for number, batch in enumerate(batches_above(log.stable, log.records), log.stable + 1):
+        core.tables.advance(batch.time, number, batch.digest)
+        for index, request in enumerate(batch.requests):
+            if request.session == 0:
+                yield from execute_request(core, request, number, index, batch.digests[index]).revoked

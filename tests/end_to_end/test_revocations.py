@@ -1,0 +1,104 @@
+"""A restore and an empty start bring back no revoked key, and a restore goes behind nothing unasked."""
+
+import json
+import shutil
+import signal
+from pathlib import Path
+
+import pytest
+
+from quorate.backup.revocations import REVOKED_FILE, revocations_known_to
+from quorate.folders.folder import load_client, load_configuration
+from quorate.local.addresses import free_ports
+from support.members import done
+
+pytestmark = pytest.mark.processes
+
+
+@pytest.fixture
+def start(start_cluster, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    return lambda *options: start_cluster(*options, directory=tmp_path / "shop", with_redis=False).wait_until_up()
+
+
+def init(*options):
+    done("init", "shop", "--replicas", 1, "--port-base", free_ports(1)[0], *options)
+    assert listed_in("shop/client") == ["application", "client"]
+
+
+def admitted_by(*words):
+    return sorted(one["name"] for one in json.loads(done("restore", *words, "--json"))["admitted"])
+
+
+def listed_in(folder):
+    return sorted(one.name for one in load_configuration(Path(folder)).clients)
+
+
+def test_a_restore_keeps_what_the_logs_know(start):
+    cluster = start()
+    for name in ("early", "late"):
+        done("client", "add", "shop", name, "--out", name)
+    done("backup", "shop", "old.backup")
+    done("client", "revoke", "shop", "early")
+    done("backup", "shop", "checkpoint.backup")
+    done("client", "revoke", "shop", "late")
+    assert "last administrator" in done("client", "revoke", "shop", "client", code=1)
+    cluster.end(signal.SIGTERM)
+    Path("shop/client", REVOKED_FILE).unlink()  # as if another administrator had revoked them
+    assert revocations_known_to(Path("shop/client")) == {load_client(name)[0].public_key for name in ("early", "late")}
+
+    assert admitted_by("old.backup", "new", "--keys", "shop") == ["client", "client-2"]
+    assert "These keys may use it: client (" in done("restore", "old.backup", "shop", "--replace")
+    start()
+    shutil.copy("shop/client/cluster.toml", "late")
+    assert "is not the key of a client" in done("invoke", "late", "--", "SET", "balance", 0, code=2)
+    rows = json.loads(done("client", "list", "shop", "--json"))
+    assert sorted(row["name"] for row in rows if row["revoked_at"]) == ["early", "late"]
+
+
+def test_an_empty_start_keeps_revocations_also_for_a_later_restore(start):
+    init()
+    cluster = start()
+    done("backup", "shop", "old.backup")
+    done("client", "revoke", "shop", "application")
+    cluster.end()
+    Path("shop/client", REVOKED_FILE).unlink()
+
+    cluster = start("--fresh")
+    cluster.line(r"These keys may use it: client \(\w+…\)\.")
+    assert [row["name"] for row in json.loads(done("client", "list", "shop", "--json"))] == ["client"]
+    cluster.end()
+    assert admitted_by("old.backup", "shop", "--replace") == ["client"]
+
+
+def test_a_renewal_keeps_revocations_although_no_log_is_here(start):
+    init("--durability", "memory")
+    cluster = start()
+    done("client", "revoke", "shop", "application")
+    cluster.end()
+    assert "These keys may use it: client (" in done("init", "shop", "--renew")
+    assert listed_in("shop/replica-0") == listed_in("shop/client") == ["client"]
+
+    Path("shop/client", REVOKED_FILE).write_text(load_client("shop")[0].public_key.hex())
+    assert "was revoked" in done("init", "shop", "--renew", code=2)
+
+
+def test_a_backup_from_a_lagging_folder_replaces_nothing_unasked(start):
+    cluster = start()
+    done("invoke", "shop", "--", "SET", "balance", 100)
+    cluster.kill_replica(3)
+    done("invoke", "shop", "--", "SET", "balance", 250)
+    cluster.end()
+    incarnation = load_configuration(Path("shop/client")).incarnation
+
+    assert "may be missing" in done("backup", "shop/replica-3", "few.backup", code=9)
+    assert "may be missing" in done("verify", "few.backup", "--keys", "shop", code=9)
+    refusal = done("restore", "few.backup", "shop", "--replace", code=1)
+    assert "restore few.backup shop --replace --accept-loss" in refusal
+    assert load_configuration(Path("shop/client")).incarnation == incarnation
+
+    done("restore", "few.backup", "copy", "--keys", "shop", "--accept-loss")
+    done("backup", "shop/replica-2", "shop/replica-3", "enough.backup")
+    done("restore", "enough.backup", "shop", "--replace")
+    start()
+    assert "250" in done("invoke", "shop", "--", "GET", "balance")
