@@ -179,14 +179,13 @@ def up(
     """
     _check_options(metrics, no_metrics=no_metrics, tls=tls, lab=lab)
     first = None if metrics is None else Address.parse(metrics, "--metrics")
-    emit = _event_printer(as_json)
-    found = _find_cluster(directory, Wanted(replicas, service, durability, lab, tls))
+    emit, ui = _event_printer(as_json), Terminal(as_json, yes)
+    found = _find_cluster(directory, wanted := Wanted(replicas, service, durability, lab, tls))
     replicated = (service or DEFAULT_SERVICE) if found is None else found.configuration.service
     tell_if_native_is_missing()
     _check_classes(replicated, reload)
     listener = _choose_listener(replicated, address, http, no_gateway)
-    kept = durability or ("memory" if lab else DEFAULT_DURABILITY)  # a traitor's storage cannot be reused
-    cluster = found or _make_cluster(directory, Wanted(replicas, replicated, kept, lab, tls), emit)
+    cluster = found or _make_cluster(directory, wanted, emit)
     with hold_folder(directory):
         here = cluster.replicas_here()
         _need_stopped(cluster, here)
@@ -195,7 +194,6 @@ def up(
         listener = listener and _guard(listener, cluster.client(), allow_plaintext)
         cluster = _prepare(cluster, here, fresh, emit)
         addresses = [] if no_metrics or lab else _metrics_addresses(first, cluster.configuration, listener)
-        ui = Terminal(as_json, yes)
         make_supervisor = partial(Supervisor, cluster, local, emit, ui, listener, log_level, lab, addresses, reload)
         sys.exit(uvloop.run(_run(make_supervisor)))
 
@@ -261,9 +259,8 @@ def _make_cluster(directory: Path, wanted: Wanted, emit: Emit) -> ClusterFolder:
     replicas, service = wanted.replicas or DEFAULT_REPLICAS, wanted.service or DEFAULT_SERVICE
     load_service(service)
     addresses = [(LOOPBACK, port) for port in free_ports(replicas)]
-    settings = new_settings(
-        durability=wanted.durability or DEFAULT_DURABILITY, transport="tls" if wanted.tls else "tcp"
-    )
+    kept = wanted.durability or ("memory" if wanted.lab else DEFAULT_DURABILITY)  # a traitor's storage cannot be reused
+    settings = new_settings(durability=kept, transport="tls" if wanted.tls else "tcp")
     if wanted.lab:  # it shows the protocol as the paper has it
         settings = replace(settings, early_proposals=False)
     cluster = create_cluster(directory, addresses, service, settings)
