@@ -41,8 +41,9 @@ def cluster(tmp_path, monkeypatch):
     def begin(step):
         cluster.configuration = preview(cluster.configuration, step)
 
-    def run(make_wish, words="words"):
-        asyncio.run(changing.Change(watching.Options(tmp_path, 0, 0, Terminal()), [words]).run(make_wish))
+    def run(make_wish, words="words", yes=True):
+        options = watching.Options(tmp_path, 0, 0, Terminal(is_confirmed=yes))
+        asyncio.run(changing.Change(options, [words]).run(make_wish))
 
     cluster = SimpleNamespace(configuration=configuration_of(7), fault=lambda answers: None, run=run, rows=[])
     cluster.begin = cluster.on_submit = begin
@@ -94,7 +95,7 @@ def test_one_ctrl_c_ends_the_question_and_keeps_a_wish_that_is_half_done(cluster
         terminal.setattr("sys.stdin", SimpleNamespace(isatty=lambda: True))
         terminal.setattr("click.termui.visible_prompt_func", press_ctrl_c)
         with pytest.raises(click.Abort):
-            cluster.run(removing(4))
+            cluster.run(removing(4), yes=False)
     cluster.run(removing(4))
     assert cluster.configuration.replica_count == 3
 
