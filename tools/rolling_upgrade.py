@@ -240,7 +240,7 @@ class Upgrade:
         self._command(sys.executable, "member", "prepare", f"shop/{name}", *where)
         self._start_replica(sys.executable, REPLICAS)
         self._wait("the newcomer", lambda: _listens(port))
-        self._command(sys.executable, "member", "replace", "shop", str(number), f"shop/{name}/member.toml")
+        self._command(sys.executable, "member", "replace", "shop", str(number), f"shop/{name}/member.toml", "--yes")
         self._replicas.pop(number).wait(PATIENCE)
         self._go_on(f"{name} has replaced replica-{number}")
 

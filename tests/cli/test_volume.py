@@ -81,7 +81,6 @@ def test_a_size_is_taken_as_people_and_the_table_write_it(rig, size):
         ("resize missing --size 1G", "no such volume"),
         ("resize taken", "--size, --files or both"),
         ("quota missing 7 --size 1G", "no such volume"),
-        ("remove taken", "add --yes"),
         ("remove missing --yes", "no such volume"),
         ("remove default --yes", "cannot be removed"),
     ],

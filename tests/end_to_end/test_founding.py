@@ -13,6 +13,7 @@ import pytest
 
 from quorate.local.addresses import free_ports
 from support.clusters import eventually
+from support.members import with_yes
 
 pytestmark = pytest.mark.processes
 
@@ -58,7 +59,7 @@ class Members:
             "PATH": f"{self.home}:{os.environ['PATH']}",
         }
         return subprocess.Popen(
-            ["/bin/sh", "-c", line],
+            ["/bin/sh", "-c", with_yes(line)],
             cwd=self.home / name,
             env=os.environ | variables,
             stdin=subprocess.DEVNULL,

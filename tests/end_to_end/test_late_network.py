@@ -169,5 +169,5 @@ def test_a_replica_that_is_moved_to_another_machine_exits(network):
     replicas = [network.start(n, f"replica c/replica-{n}") for n in range(4)]
     for n in range(4):
         network.expect(n, "link-opened")
-    network.run(*QUORATE, "member", "move", "c/client", "1", "10.0.0.2:7100", "--timeout", "3")
+    network.run(*QUORATE, "member", "move", "c/client", "1", "10.0.0.2:7100", "--timeout", "3", "--yes")
     assert replicas[1].wait(scaled(20)) == 2

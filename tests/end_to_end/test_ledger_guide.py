@@ -10,6 +10,7 @@ import pytest
 
 from quorate.local.addresses import free_ports
 from support.clusters import eventually
+from support.members import with_yes
 
 pytestmark = pytest.mark.processes
 
@@ -27,7 +28,7 @@ class Members:
 
     def run(self, name, line, code=0):
         line = Template(line).safe_substitute(NAME=name, ADDRESS=self.addresses[name], FINGERPRINT=self.fingerprint)
-        line, _, expected = line.strip("()").partition("; test $? = ")
+        line, _, expected = with_yes(line).strip("()").partition("; test $? = ")
         folder, said = self.home / name, ""
         for command in line.split(" && "):
             program, _, rest = command.partition(" ")

@@ -395,7 +395,7 @@ def test_up_goes_on_with_a_newcomer_that_runs_elsewhere(start_cluster, helpers, 
     done("member", "cancel", directory)
     cluster.line("the change of members is cancelled")
 
-    command = [sys.executable, "-m", "quorate", "member", "replace", directory, "0", file, "--timeout", "60"]
+    command = [sys.executable, "-m", "quorate", "member", "replace", directory, "0", file, "--timeout=60", "--yes"]
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as replacing:
         assert "waiting for oslo to answer" in replacing.stdout.readline()
         oslo = helpers.quorate_in_background("replica", str(file.parent))
@@ -421,7 +421,7 @@ def test_a_proposal_is_reported_as_json(start_cluster, tmp_path):
     done("client", "add", directory, "second", "--out", tmp_path / "second", "--admin")
     done("proposal", "require", directory, 2)
     commands = [("proposal", "require", directory, 1), ("settings", directory, "clock_skew_ms=6000")]
-    for number, command in enumerate([*commands, ("member", "remove", directory, 3)], start=1):
+    for number, command in enumerate([*commands, ("member", "remove", directory, 3, "--yes")], start=1):
         completed = run_quorate(*map(str, command), "--json")
         assert (completed.returncode, json.loads(completed.stdout)) == (
             5,

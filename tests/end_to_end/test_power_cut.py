@@ -67,7 +67,7 @@ def test_up_completes_the_change(start_cluster, helpers, case):
         for folder in (directory / name for name in {"client", leaver.name, *expected} - {*writers}):
             if folder.exists():
                 hold_back(folder, locks)
-        command = helpers.quorate_in_background("member", verb, str(directory), "1")
+        command = helpers.quorate_in_background("member", verb, str(directory), "1", "--yes")
         if verb == "replace":
             cluster.line(r"^replica-\d is started")
             if (newcomer := f"replica-{count}") not in writers:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import socket
 import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -110,3 +111,18 @@ def test_it_stops_at_a_command_that_fails_hangs_or_restarts_nothing(units: Units
         assert rolled.returncode == 1
         assert words in rolled.stdout
         assert "--replica 0 --replica 1 --replica 2 --replica 3" in rolled.stdout
+
+
+def test_a_replica_that_dies_late_stops_the_restart(units: Units, helpers: Any) -> None:
+    shop = units.cluster.path
+    helpers.eventually(lambda: helpers.status(shop)["healthy"], "a healthy cluster", 60)
+    restart = ["sh", "-c", f"kill $(cat {shop}/replica-{{n}}/lock)"]
+    with ThreadPoolExecutor(1) as pool:
+        options = "--json", "--stay-up", "600", "--wait", "20"
+        rolling = pool.submit(helpers.quorate, "rolling", str(shop), *options, "--", *restart, seconds=120)
+        helpers.eventually(lambda: units.told.count("READY=1") == 6 or rolling.done(), "the first restart", 60)
+        assert not wait([rolling], timeout=20).done, "it waits, although the replica has caught up"
+        assert units.told.count("READY=1") == 6
+        os.kill(int((shop / "replica-1" / "lock").read_text()), signal.SIGKILL)
+    document = json.loads(rolling.result().stdout)
+    assert (rolling.result().returncode, document["restarted"], document["left"]) == (1, [], [0, 1, 2, 3])

@@ -87,7 +87,7 @@ def begin(start_cluster, tmp_path, monkeypatch):
 
 
 def reconfigure(helpers):
-    for change in ("member replace shop 2", "settings shop checkpoint_interval=24 reply_bytes_max=20000000"):
+    for change in ("member replace shop 2 --yes", "settings shop checkpoint_interval=24 reply_bytes_max=20000000"):
         eventually(lambda: helpers.status(Path("shop"))["healthy"], "a healthy cluster", 60)
         quorate(change)
 

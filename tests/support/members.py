@@ -2,12 +2,14 @@
 
 import importlib
 import json
+import re
 from contextlib import contextmanager
 
 import quorate
 from quorate.local.addresses import free_ports
 from support.clusters import run_quorate
 
+_ASKING = "member (?:add|move|remove|replace)|proposal approve"
 TALLY = """
 import quorate
 
@@ -21,8 +23,15 @@ class Tally:
 """
 
 
+def with_yes(line):
+    """A line of the manual, for a reader who answers its question with yes."""
+    return re.sub(rf"quorate ({_ASKING})\b", r"\g<0> --yes", line)
+
+
 def done(*arguments, code=0):
-    completed = run_quorate(*map(str, arguments), seconds=180)
+    """Run a command, and confirm a change of members or an approval. `run_quorate` confirms nothing."""
+    words = list(map(str, arguments))
+    completed = run_quorate(*words, *["--yes"] * bool(re.match(_ASKING, " ".join(words))), seconds=180)
     assert completed.returncode == code, completed.stdout + completed.stderr
     return completed.stdout + completed.stderr if code else completed.stdout
 

@@ -83,7 +83,7 @@ def replace_a_member() -> None:
     *prepare, replace = block(DEPLOY, "member replace client").splitlines()
     on(ADMIN, "\n".join(prepare))
     shell(ADMIN, _copy_into(2).replace("shop/replica-$n", "replica-4"))
-    on(ADMIN, replace)
+    on(ADMIN, replace.replace("member replace", "member replace --yes"))
     _wait_until_ready(4)
 
 

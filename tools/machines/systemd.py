@@ -128,7 +128,7 @@ def replace_a_member_with_an_encrypted_key() -> None:
     on(4, f"{prepare} --authority shop/authority --encrypt-keys --passphrase-file /etc/quorate/passphrase")
     on(4, "mv versions replica-4/")
     _install_replica(4)
-    on(ADMIN, line("operations/members", "member replace shop"))
+    on(ADMIN, line("operations/members", "member replace shop").replace("member replace", "member replace --yes"))
     eventually(2, f"test ! -e {REPLICA}/private.key")
     machines("off", 2)
     machines("boot", 2)

@@ -47,7 +47,8 @@ def member() -> None:
     """Add, remove, replace and move the replicas of a running cluster.
 
     DIRECTORY is the cluster's folder, or an administrator's. A REPLICA is named by its id or its name. Clients and
-    gateways follow automatically. A command that was interrupted can be repeated.
+    gateways follow automatically. A change needs a yes at a terminal, or --yes. A command that was interrupted can be
+    repeated.
 
     \b
     Example:  quorate member list quorate-data

@@ -184,6 +184,8 @@ def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
 def approve(options: Options, as_json: bool, number: int) -> None:
     """Show a proposal and approve it. If this is the last approval needed, wait until the change is applied.
 
+    It needs a yes at a terminal, or --yes. Without either it only shows the proposal.
+
     \b
     Example:  quorate proposal approve admin 1
 

@@ -37,7 +37,7 @@ from quorate.wording import printable
 _FIRST_SECONDS: Final = 10.0
 """Maximum wait for the cluster to be healthy before the first restart."""
 _STEADY_SECONDS: Final = 1.5
-"""How long the cluster must stay healthy, to catch a replica that exits soon after starting."""
+"""How long the cluster must stay healthy by default, to catch a replica that exits soon after starting."""
 _POLL_SECONDS: Final = 0.25
 
 
@@ -63,11 +63,25 @@ class _MembersChanged(_RestartAborted):
     type=Seconds(),
     help="Timeout in seconds for COMMAND, and again for the replica to catch up.",
 )
+@click.option(
+    "--stay-up",
+    "steady",
+    default=_STEADY_SECONDS,
+    show_default=True,
+    type=Seconds(),
+    help="Seconds for which each restarted replica must stay up, and the cluster healthy, before the next restart.",
+)
 @replica_timeout_option
 @click.option("--json", "as_json", is_flag=True, help="Print JSON at the end.")
 @passphrase_option
 def rolling(
-    directory: Path, command: tuple[str, ...], chosen: tuple[int, ...], patience: float, timeout: float, as_json: bool
+    directory: Path,
+    command: tuple[str, ...],
+    chosen: tuple[int, ...],
+    patience: float,
+    steady: float,
+    timeout: float,
+    as_json: bool,
 ) -> None:
     """Restart the replicas one at a time, the primary last, and stop at the first problem.
 
@@ -90,7 +104,7 @@ def rolling(
     restart = _Restart(command, left, patience, timeout, (lambda line: None) if as_json else say)
     reason, can_resume = None, True
     try:
-        asyncio.run(restart.run(directory, configuration))
+        asyncio.run(restart.run(directory, configuration, steady))
     except _RestartAborted as error:
         reason, can_resume = str(error), not isinstance(error, _MembersChanged)
     except KeyboardInterrupt:
@@ -149,14 +163,14 @@ class _Restart:
         self._tell = tell
         self._configuration = 0
 
-    async def run(self, directory: Path, configuration: ClusterConfiguration) -> None:
+    async def run(self, directory: Path, configuration: ClusterConfiguration, steady: float) -> None:
         """Restart the remaining replicas one at a time. Raises _RestartAborted at the first problem."""
         async with connect(directory, NO_WAIT) as client:
             self._configuration = configuration.number
             report = await self._until_calm(client, lambda now, _: doubt(now), min(self._patience, _FIRST_SECONDS))
             first = self.primaries["primary_before"] = report.primary
             while self._left:
-                report = await self._restart(client, next_of(report, self._left))
+                report = await self._restart(client, next_of(report, self._left), steady)
             if first is not None and report.primary != first:
                 report = await self._move_back(client, first) or report
             self.primaries["primary"] = report.primary
@@ -172,13 +186,13 @@ class _Restart:
         except RequestFailed as error:
             raise _RestartAborted(f"all have restarted, but {error}; {remedy}") from None
 
-    async def _restart(self, client: AsyncClient, replica_id: int) -> Health:
+    async def _restart(self, client: AsyncClient, replica_id: int, steady: float) -> Health:
         words = _words(self._command, client.configuration, replica_id)
         self._tell(f"replica {replica_id}: {shlex.join(words)}")
         began = time.monotonic()
         await _execute(words, self._patience)
         report = await self._until_calm(
-            client, lambda now, at: doubt_after(now, replica_id, at - began), self._patience
+            client, lambda now, at: doubt_after(now, replica_id, at - began), self._patience, steady
         )
         self._left.remove(replica_id)
         self.done.append(replica_id)
@@ -186,9 +200,13 @@ class _Restart:
         return report
 
     async def _until_calm(
-        self, client: AsyncClient, judge: Callable[[Health, float], str | None], seconds: float
+        self,
+        client: AsyncClient,
+        judge: Callable[[Health, float], str | None],
+        seconds: float,
+        steady: float = _STEADY_SECONDS,
     ) -> Health:
-        """Poll until `judge(status, time_asked)` has reported no problem for `_STEADY_SECONDS`."""
+        """Poll until `judge(status, time_asked)` has reported no problem for *steady* seconds."""
         end = time.monotonic() + seconds
         calm_since: float | None = None
         while True:
@@ -203,7 +221,7 @@ class _Restart:
                     raise _RestartAborted(reason)
             elif calm_since is None:
                 calm_since = time.monotonic()
-            elif asked - calm_since >= _STEADY_SECONDS:
+            elif asked - calm_since >= steady:
                 return report
             await asyncio.sleep(_POLL_SECONDS)
 

@@ -16,6 +16,7 @@ from quorate.cli.common.directory import (
     ClusterCommand,
 )
 from quorate.cli.common.output import print_json, print_table
+from quorate.cli.common.terminal import Terminal, has_terminal
 from quorate.config import NEWER_SWITCHES, Settings
 from quorate.errors import ConfigurationError
 
@@ -47,6 +48,8 @@ def settings(options: Options, as_json: bool, changes: tuple[str, ...]) -> None:
         for name in filter(wanted.get, NEWER_SWITCHES):  # replicas cannot tell the release of a client
             older = f"clients and gateways older than state format {NEWER_SWITCHES[name]}"
             click.echo(f"WARNING: {older} cannot connect with {name} set: upgrade them first", err=True)
+        if not has_terminal():  # a setting loses no data, so a script needs no --yes
+            options = options._replace(ui=Terminal(as_json, is_confirmed=True))
         run_change(change_settings(options, wanted), as_json)
         return
     values = msgspec.structs.asdict(asyncio.run(look(options.directory, options.timeout)).settings)

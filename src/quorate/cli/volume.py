@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import os
-import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -22,6 +21,7 @@ from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import iso_time, print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.terminal import Terminal
 from quorate.contract.authority import how_to_permit
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.files.client import R
@@ -221,16 +221,13 @@ def remove(cluster: Connection, name: str, yes: bool, as_json: bool) -> None:
         raise ConfigurationError(f"the volume {name} cannot be removed: delete its files, and resize it to 0")
     space, leases = _space(cluster, name), _leases(cluster)
     what = f"the volume {name} with {counted(space.files_used, 'file')} ({format_size(space.bytes_used)})"
+    ui = Terminal(as_json, yes)
     if not yes:
-        if not sys.stdin.isatty():
-            raise ConfigurationError(f"there is no terminal to ask on: add --yes to remove {what}")
         users = {holder.lease for holder in _run_in(cluster, name, op.GetDelegations(op.FOUND)).holders}
         users |= {one.number for one in leases if any(claim.volume == key for claim in _claims(cluster, one))}
         if users:
-            click.echo(
-                f"WARNING: it is in use by {counted(len(users), 'mount')}: see `quorate volume holders`", err=True
-            )
-        click.confirm(f"Remove {what}?", err=True, abort=True)
+            ui.warn(f"it is in use by {counted(len(users), 'mount')}: see `quorate volume holders`")
+    ui.confirm(f"Remove {what}?")
     _run(cluster, name, op.RemoveVolume(key))
     if as_json:
         print_json({"volume": name, **asdict(space)})

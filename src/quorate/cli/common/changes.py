@@ -17,7 +17,7 @@ from quorate.cli.common.directory import directory_argument
 from quorate.cli.common.options import Seconds, json_option, timeout_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import passphrase_option
-from quorate.cli.common.terminal import Terminal, has_terminal
+from quorate.cli.common.terminal import Terminal
 from quorate.client.changes import named_replicas
 from quorate.config import ClusterConfiguration
 
@@ -27,16 +27,12 @@ def change_options(command: Callable[..., None]) -> Callable[..., None]:
 
     @wraps(command)
     def run(directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, **own: Any) -> None:
-        command(
-            Options(directory, timeout, wait, Terminal(as_json, yes or not has_terminal())),
-            as_json,
-            **own,
-        )
+        command(Options(directory, timeout, wait, Terminal(as_json, yes)), as_json, **own)
 
     wait = click.option(
         "--wait", default=WAIT_SECONDS, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."
     )
-    yes = click.option("--yes", is_flag=True, help="Skip the confirmation, as when there is no terminal.")
+    yes = click.option("--yes", is_flag=True, help="Go on without asking.")
     return directory_argument(yes(wait(timeout_option(json_option(passphrase_option(run))))))
 
 
