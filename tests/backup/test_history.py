@@ -111,6 +111,12 @@ def test_history_warns_of_a_time_after_the_last_backup(shop, option):
     assert "adds the latest batches" not in shop.run("history", option, shop.history()[0]["time"]).stderr
 
 
+def test_a_time_before_the_first_backup_is_a_gap(shop):
+    shop.send(b"add 1")
+    shop.back_up()
+    assert "is missing" in shop.run("history", "--since", "2001-01-01T00:00Z", code=8).stderr
+
+
 def test_stored_text_cannot_control_the_terminal(shop):
     shop.send("\x1b[2J\n9.0 forged \x9b \u202e".encode())
     shop.back_up()

@@ -141,7 +141,9 @@ def history(
             if debug is not None:
                 _debug(archive, debug, out)
                 return
-            has_gap = _list(archive, _range_of(archive, since, until, after), query, seen, out)
+            wanted = _range_of(archive, since, until, after)
+            has_gap = since is not None and after is None and _begins_later(archive, wanted)
+            has_gap |= _list(archive, wanted, query, seen, out)
         if archive.problems:
             raise BackupRefused("the list may be incomplete, as some files are unusable")
         if until is None:
@@ -180,13 +182,18 @@ def _range_of(archive: Archive, since: Moment | None, until: Moment | None, afte
         wanted = _Range(order_of(archive, position_of(archive, following)))
     if since is not None:
         wanted = _Range(max(wanted.start, order_of(archive, position := position_of(archive, since))))
-        if after is None and wanted.start < order_of(archive, position_after(archive.spans[0][0])):
-            _warn_of_gap(archive.spans[0])
     if until is not None:
         wanted = wanted._replace(stop=order_of(archive, position := position_of(archive, until)))
     if (since is not None or until is not None) and ends_before(archive, position):
         Terminal().warn(f"the history ends at {iso_time(archive.spans[-1][-1].time)}; {COLLECT}")
     return wanted
+
+
+def _begins_later(archive: Archive, wanted: _Range) -> bool:
+    """Whether the history begins after the start of the range. If so, warn."""
+    if is_late := wanted.start < order_of(archive, position_after(archive.spans[0][0])):
+        _warn_of_gap(archive.spans[0])
+    return is_late
 
 
 def _warn_of_gap(span: Span) -> None:
