@@ -31,16 +31,9 @@ from quorate.redis.engine.operation import (
 )
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import BLOCKING, BlockingCommand, WaitCondition, is_nothing, parse_blocking
-from quorate.redis.gateway.commands import (
-    AUTH_INSIDE_MULTI,
-    BEFORE_AUTH,
-    NOT_AUTHENTICATED,
-    NOT_INSIDE_MULTI,
-    SESSION_COMMANDS,
-    changes_user,
-)
+from quorate.redis.gateway.commands import NOT_INSIDE_MULTI, SESSION_COMMANDS
 from quorate.redis.gateway.failures import describe_failure
-from quorate.redis.gateway.forms import ATTACKS, COUNTING, SPECIAL_NAMES, UNQUEUED, check_form, concerns_others
+from quorate.redis.gateway.forms import ATTACKS, COUNTING, SPECIAL_NAMES, UNQUEUED, concerns_others
 from quorate.redis.gateway.limits import ScanLimits
 from quorate.redis.gateway.listening import (
     SUBSCRIBING,
@@ -65,9 +58,9 @@ from quorate.redis.gateway.pipelines import take_pipeline
 from quorate.redis.gateway.reading import first_that_writes, only_reads
 from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.scanner import Command, Scanner, name_of_command, split_arguments, split_commands
+from quorate.redis.gateway.screening import refuse
 from quorate.redis.gateway.session import Session, WatchedKey, size_of_watched
-from quorate.redis.gateway.tools.completion import COMPLETED, complete, is_refused_inside_multi
-from quorate.redis.gateway.tools.completion import NOT_INSIDE_MULTI as CONFIG_INSIDE_MULTI
+from quorate.redis.gateway.tools.completion import COMPLETED, complete
 from quorate.redis.gateway.tracking import Tracking
 from quorate.redis.gateway.tracking_command import read_tracking, turns_on
 from quorate.redis.gateway.tracking_feed import TRACK
@@ -87,8 +80,6 @@ OUTPUT_BYTES_MAX: Final = 1 << 20
 _TOO_OLD: Final = replies.error(
     b"ERR quorate: the replicated state has an old format, in which this is not possible: run `quorate upgrade`"
 )
-_TOO_NEW: Final = replies.error(b"ERR unknown command in this format of the replicated state: run `quorate upgrade`")
-"""It begins as Redis' own error does, by which programs find out what a server can do."""
 _RULES_CHANGED: Final = replies.error(b"NOPERM the rules of this user have changed since the script was sent")
 
 
@@ -367,7 +358,7 @@ class Connection:
         elif name == b"quit":
             self._reply(replies.OK)
             self.is_closing = True
-        elif refusal := self._refuse(command):
+        elif refusal := refuse(session, self._roster, self._limits, command):
             self._reply(refusal)
             if command.raw:
                 self._roster.journal.note_refusal(session, command.raw, refusal)
@@ -394,35 +385,6 @@ class Connection:
         else:
             return self._start_pipeline(command.raw)
         return None
-
-    def _refuse(self, command: Command) -> bytes | None:
-        """Return the error reply to an invalid or forbidden command, or None. An error also fails an open MULTI."""
-        queue = self.session.queue
-        is_shipped_now = queue is None and self.session.is_authenticated and not self.session.is_listening
-        error = replies.error(command.refusal) if command.refusal else check_form(command, is_shipped_now)
-        if error is None and not self.session.is_authenticated and command.name not in BEFORE_AUTH:
-            error = self._roster.denial(self.session) or NOT_AUTHENTICATED
-        if error is None and command.name in self._limits.too_new:
-            error = _TOO_NEW
-        if error is None and self.session.user.rules is not None:
-            error = self._roster.refusal(self.session, command.arguments())
-        if error is None and queue is not None:
-            error = self._refuse_inside_multi(command)
-        if error is None:
-            return None
-        if command.name == b"exec":
-            self.session.end_transaction()
-            return replies.error(
-                b"EXECABORT Transaction discarded because of: " + error.removeprefix(b"-ERR ").removeprefix(b"-")
-            )
-        if queue is not None:
-            queue.is_broken = True
-        return error
-
-    def _refuse_inside_multi(self, command: Command) -> bytes | None:
-        if self._roster.users.are_several and changes_user(command):
-            return AUTH_INSIDE_MULTI
-        return CONFIG_INSIDE_MULTI if is_refused_inside_multi(command.arguments()) else None
 
     def _start_pipeline(self, commands: bytes) -> bytes:
         self._unanswered = commands
