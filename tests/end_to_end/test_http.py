@@ -112,6 +112,8 @@ def test_errors_can_be_told_apart_and_change_nothing(web):
         ("bad-argument", '{"amount": %s}' % ("[" * 300 + "]" * 300), {}),
         ("bad-request", "[" * 100_000, {}),
         ("bad-request", '{"amount": NaN}', {}),
+        ("bad-request", '{"amount": 1, "amount": 50}', {}),
+        ("bad-request", r'{"amount": [{"\ud800a": 1, "\ud800\u0061": 1}]}', {}),
         ("bad-request", one, {"idempotency-key": "k" * 256}),
         ("bad-request", one, {"idempotency-key": "k", "quorate-keep": "9999999"}),
         ("too-large", one + " " * (1 << 20), {}),
@@ -126,6 +128,11 @@ def test_errors_can_be_told_apart_and_change_nothing(web):
     for path in ("/", "/Bag/e/add", "/Purse/e/steal", "/Purse/e/*delete"):
         assert problem(web.post(path)) == "not-found"
     assert web.get("/Purse/e/echo").json()["result"][0] == "0"
+
+
+def test_a_body_may_begin_with_a_byte_order_mark(web):
+    saved = '{"amount": 2}\r\n'.encode("utf-8-sig")
+    assert web.post("/quorate.Counter/marked/add", content=saved, headers=JSON).json() == {"result": 2}
 
 
 def test_a_returned_tuple_is_described_without_prefix_items(web):

@@ -19,7 +19,7 @@ from quorate.http.problems import Problem
 from quorate.objects.calls import JSON_SUFFIX
 from quorate.objects.idempotency import KEEP_SECONDS_MAX, KEY_LENGTH_MAX, encode_retention, with_key
 from quorate.objects.json_calls import READ_ONLY, encode_call
-from quorate.objects.words import WORDS, parse_word
+from quorate.objects.words import WORDS, parse_word, unique_members
 
 Headers = dict[str, str]
 """A request's headers, by their names in lower case."""
@@ -36,7 +36,8 @@ _FORWARDING: Final = ("forwarded", "via", "x-forwarded-", "x-real-ip")
 """How the names of the headers begin with which a proxy marks a request."""
 _STRAY_PERCENT: Final = re.compile(b"%(?![0-9A-Fa-f]{2})")
 _WEIGHT: Final = re.compile(r";\s*q=([01](\.[0-9]*)?|\.[0-9]+)")
-_parse: Final = json.JSONDecoder(parse_float=Decimal, parse_constant=int).decode  # `int` refuses NaN, which is no JSON
+# `int` refuses NaN, which is no JSON.
+_parse: Final = json.JSONDecoder(parse_float=Decimal, parse_constant=int, object_pairs_hook=unique_members).decode
 
 
 def headers_of(scope: Scope) -> Headers:
@@ -140,7 +141,7 @@ def _arguments(body: bytearray, headers: Headers) -> dict[str, Any]:
     if body and headers.get("content-type", "").partition(";")[0].strip().lower() != "application/json":
         raise Problem("not-json", "send the header `Content-Type: application/json`, as `curl --json` does")
     try:
-        arguments = _parse(body.decode() or "{}")
+        arguments = _parse(body.decode().removeprefix("\ufeff") or "{}")
     except (ValueError, ArithmeticError, RecursionError) as error:
         raise Problem("bad-request", f"the body cannot be read as JSON: {error}") from None
     if type(arguments) is not dict or not all(map(str.isidentifier, arguments)):
