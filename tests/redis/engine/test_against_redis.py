@@ -37,8 +37,18 @@ def test_replies_are_those_of_redis(family: str, protocol: int, oracle: Any, new
             check_reply(words[0].upper(), expected, actual)
             if words[0].upper() == "SELECT" and actual == b"+OK\r\n":
                 database = int(words[1])
+            if not expected.startswith(b"-"):
+                create_consumer(oracle, words)
 
     check()
+
+
+def create_consumer(oracle: Any, words: list[str]) -> None:
+    """Redis 7.0 creates no consumer that gets no entry. Later versions do."""
+    if words[0].upper() == "XREADGROUP":
+        oracle.ask("XGROUP", "CREATECONSUMER", words[-2], *words[2:4])
+    elif words[0].upper() in ("XCLAIM", "XAUTOCLAIM"):
+        oracle.ask("XGROUP", "CREATECONSUMER", *words[1:4])
 
 
 def test_zscan_gives_the_value_of_a_large_score(oracle, subject):

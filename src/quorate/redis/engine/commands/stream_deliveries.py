@@ -48,6 +48,21 @@ def _count_pending(call: Call, consumer: bytes, count: int) -> None:
     call.work.grow(count * (PENDING_BYTES + len(consumer)))
 
 
+def _sees_attempts(call: Call) -> bool:
+    """Whether a consumer is created and seen even if it gets no entry, as since Redis 7.2."""
+    return call.keyspace.clock.state_format >= features.CONSUMER_ATTEMPTS
+
+
+def _begin_claim(call: Call, key: bytes, name: bytes, consumer: bytes, count: int) -> Group:
+    """Charge for *count* claimed entries, or else for a new consumer, and return the group for writing."""
+    is_new = _sees_attempts(call) and consumer not in find_group(call, key, name)[1].consumers
+    _count_pending(call, consumer, max(count, is_new))
+    group = change_stream(call, key).groups[name]
+    if _sees_attempts(call):
+        see_consumer(call, key, group, consumer)
+    return group
+
+
 def xreadgroup(call: Call, arguments: list[bytes]) -> bytes:
     """XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]"""
     reading = reading_of(arguments)
@@ -106,6 +121,9 @@ class _Plan:
         if known is None:
             last = new[-1] if new else group.last
             if not (stream.ids and stream.ids[-1] > last):
+                if _sees_attempts(self._call):
+                    self._deliveries.append(_Delivery(key, [], True))
+                    self._additions += self._consumer not in group.consumers
                 return
             ids = stream.between(following(last) or LAST, LAST, self._reading.most)
         else:
@@ -217,8 +235,7 @@ def xclaim(call: Call, arguments: list[bytes]) -> bytes:
     claimed, replies = _claims(call, stream, group, consumer, ids, idle, options)
     reply = array(replies)
     call.check_room(reply)
-    _count_pending(call, consumer, len(claimed))
-    group = change_stream(call, key).groups[name]
+    group = _begin_claim(call, key, name, consumer, len(claimed))
     group.last = max(group.last, options.last)
     for identity, entry in claimed.items():
         if entry is None:
@@ -318,8 +335,7 @@ def xautoclaim(call: Call, arguments: list[bytes]) -> bytes:
     reply = array((bulk(text_of(next_id)), entries, bulks(list(map(text_of, gone)))))
     call.check_room(reply)
     call.work.spend(_delivery_to(consumer) * (len(claimed) + len(gone)))
-    _count_pending(call, consumer, len(claimed))
-    group = change_stream(call, key).groups[name]
+    group = _begin_claim(call, key, name, consumer, len(claimed))
     for identity in gone:
         del group.pending[identity]
     for identity in claimed:
