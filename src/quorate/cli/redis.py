@@ -31,7 +31,7 @@ from quorate.redis.migration.comparing import Comparison, compare_all
 from quorate.redis.migration.fetching import CannotKeep, ignore, libraries_of
 from quorate.redis.migration.file import write_file
 from quorate.redis.migration.omissions import Omissions
-from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, refuse_old_format, sizes
+from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, refuse_old_format, sizes, why_partial
 from quorate.redis.migration.reading import Reading, read_all
 from quorate.redis.migration.server import SCHEMES, ServerPlace, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
@@ -76,7 +76,21 @@ def _options(command: Callable[..., None]) -> Callable[..., None]:
 @redis.command("import", cls=ClusterCommand)
 @click.argument("source")
 @_options
-def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_json: bool, **tls: Path | None) -> None:
+@click.option(
+    "--this-server-only",
+    "may_be_partial",
+    is_flag=True,
+    help="Copy what SOURCE has, even if that is only a part of the data.",
+)
+def import_(
+    source: str,
+    directory: Path,
+    may_replace: bool,
+    may_skip: bool,
+    may_be_partial: bool,
+    as_json: bool,
+    **tls: Path | None,
+) -> None:
     """Copy all keys and functions from SOURCE, and compare them. The target is the cluster in DIRECTORY.
 
     SOURCE is an RDB file, or the address of a running server: redis://USER:PASSWORD@HOST:PORT, rediss:// for TLS. The
@@ -86,6 +100,9 @@ def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_
     Redis up to 8 and Valkey up to 9 are read. Keys that cannot be kept, such as the data of modules, are
     named before anything is copied. --skip-unsupported copies all others.
 
+    A server must be a standalone master, or its replica with a live link. Any other, such as a node of a Redis Cluster,
+    needs --this-server-only.
+
     Stop writing to the server before you begin. If the cluster has data already, --replace is needed: keys of the same
     name are replaced, and all others stay. After an interruption, begin again with --replace.
 
@@ -93,8 +110,8 @@ def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_
     Example:  quorate redis import /var/lib/redis/dump.rdb
               quorate redis import redis://localhost:6379 quorate-data
 
-    Exit codes: 0 copied, and equal; 1 it was not finished, or something differs; 2 SOURCE, DIRECTORY or an option is
-    wrong, or the cluster has data already.
+    Exit codes: 0 copied, and equal; 1 SOURCE is refused, it was not finished, or something differs; 2 SOURCE, DIRECTORY
+    or an option is wrong, or the cluster has data already.
     """
     _check(directory)
 
@@ -103,11 +120,14 @@ def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_
         path = Path(source)
         if origin is None and not path.is_file():
             raise ConfigurationError(f"{source} is neither a file nor an address such as redis://localhost:6379")
+        await _refuse_partial(origin, may_be_partial)
         reading = await Reading(source if origin is None else origin.name, origin or path).for_target(cluster)
         await _refuse_data(cluster, may_replace)
         if not may_skip:
             await _refuse_unsupported(reading, tracker)
-        return await _write_and_compare(reading, cluster, tracker, may_skip)
+        comparison = await _write_and_compare(reading, cluster, tracker, may_skip)
+        await _refuse_partial(origin, may_be_partial)  # a replica's link may have broken meanwhile
+        return comparison
 
     _run(directory, copy, as_json)
 
@@ -202,6 +222,12 @@ async def _refuse_data(place: Place, may_replace: bool) -> None:
             f"{place.name} has {counted(keys, 'key')} and {_libraries(libraries)} already. With --replace, keys "
             "and libraries of the same name are overwritten, and all others stay"
         )
+
+
+async def _refuse_partial(server: Place | None, may_be_partial: bool) -> None:
+    """Raise MovingFailed if the source is a server that may have only a part of the data, unless *may_be_partial*."""
+    if server is not None and not may_be_partial and (why := await why_partial(server)):
+        raise MovingFailed(f"{server.name} {why}. To copy just what this server has, add --this-server-only")
 
 
 async def _refuse_unsupported(reading: Reading, tracker: CopyProgress) -> None:

@@ -140,7 +140,8 @@ def _value_in(reply: Any, verb: bytes, place: Place, database: int, name: bytes,
         skip(rdb.Skipped(database, name, str(what)))
         return None
     except rdb.MalformedData as error:
-        raise MovingFailed(f"{place.name} has damaged {rdb.Skipped(database, name, str(error))}") from None
+        skip(rdb.Skipped(database, name, f"damaged data ({error})"))
+        return None
 
 
 def _as_redis_reads_it(key: rdb.Key) -> rdb.Key:

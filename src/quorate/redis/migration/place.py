@@ -109,6 +109,20 @@ async def sizes(place: Place) -> dict[int, int]:
     return found
 
 
+async def why_partial(server: Place) -> str:
+    """Return why *server* may have only a part of the data, or "" for a standalone master and its live replica."""
+    lines = (await ask(server, b"INFO")).decode(errors="replace").splitlines()
+    facts = dict(line.split(":", 1) for line in lines if ":" in line)
+    mode, role = facts.get("redis_mode") or facts.get("server_mode"), facts.get("role")
+    if mode == "cluster" or facts.get("cluster_enabled") == "1":
+        return "is a node of a Redis Cluster, and has only the keys of its own slots. Import each master in turn"
+    if mode != "standalone" or role not in ("master", "slave"):
+        return f"has the mode {mode} and the role {role}, so it may lack keys. Import from a standalone master"
+    if role == "slave" and facts.get("master_link_status") != "up":
+        return "is a replica whose link to its master is down, so it may lack writes. Import from the master"
+    return ""
+
+
 async def refuse_old_format(cluster: Place) -> None:
     """Raise ConfigurationError if the cluster does not know DUMP and RESTORE yet."""
     reply = (await cluster.run(0, [[b"DUMP", b""]], only_reads=True))[0]

@@ -86,6 +86,7 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
     if head is None:
         raise MalformedData("this is no RDB file: it does not begin with REDIS or VALKEY and a version")
     version, is_valkey = int(head[2]), head[1] != _MAGIC
+    source.skips_damaged_streams = True
     database, deadline, is_append_only = 0, None, False
     while (code := source.byte()) != Code.END:
         source.begin_value()

@@ -67,6 +67,8 @@ class Source:
         """The remaining budget, in steps of about half a microsecond. Exceeding it raises TooSlow."""
         self.has_field_deadlines = True
         """Whether a hash may have fields that expire. If not, it raises Unsupported."""
+        self.skips_damaged_streams = False
+        """Whether to read to the end of a stream that contradicts itself, and then raise Unsupported."""
 
     def begin_value(self) -> None:
         """Reset the size limits for the next value."""

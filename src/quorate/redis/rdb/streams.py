@@ -6,7 +6,7 @@ A listpack begins with the field names of its first entry. Entries with the same
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from quorate.redis.rdb.packed import read_listpack, text_of, write_listpack
@@ -25,24 +25,37 @@ _ENTRIES_A_LISTPACK: Final = 100
 def read_stream(source: Source, version: int) -> Stream:
     """Read a stream. *version* is 1 for Redis 5 and 6, 2 for 7.0, 3 for 7.2 and Valkey, 4 for 8.6, and 5 for 8.8."""
     entries: list[tuple[Identity, list[bytes]]] = []
+    damages: list[str] = []
+
+    def note_damage(what: str) -> None:
+        if not source.skips_damaged_streams:
+            raise MalformedData(what)
+        damages[:] = damages or [what]
+
     for _ in range(source.length()):
         first = _read_identity(source.string())
-        entries += _read_entries(first, source.unpacked(read_listpack))
+        elements = source.unpacked(read_listpack)
+        try:
+            entries += _read_entries(first, elements)
+        except MalformedData as error:
+            note_damage(str(error))
     count, last = source.length(), (source.length(), source.length())
     if count != len(entries):
-        raise MalformedData("a stream has another number of entries than it says")
+        note_damage("a stream has another number of entries than it says")
     deleted, added = (0, 0), count
     if version >= 2:
         source.length(), source.length()  # the first entry
         deleted, added = (source.length(), source.length()), source.length()
     groups, released = [], 0
     for _ in range(source.length()):
-        groups.append(_read_group(source, version))
+        groups.append(_read_group(source, version, note_damage))
         for _ in range(source.length() if version >= 5 else 0):
             source.take(16)
             released += 1
     if version >= 4 and _count_idempotent_ids(source):
         raise Unsupported("a stream that remembers the ids of XADD IDMP")
+    if damages:
+        raise Unsupported(f"damaged data ({damages[0]})")
     if released:
         raise Unsupported("a stream with entries that XNACK has released")
     return Stream(entries, last, deleted, added, groups)
@@ -93,7 +106,7 @@ def _number(element: Element) -> int:
     return element
 
 
-def _read_group(source: Source, version: int) -> Group:
+def _read_group(source: Source, version: int, note_damage: Callable[[str], None]) -> Group:
     name, last = source.string(), (source.length(), source.length())
     read: int | None = source.length() if version >= 2 else _UNKNOWN
     read = None if read == _UNKNOWN else read
@@ -110,9 +123,10 @@ def _read_group(source: Source, version: int) -> Group:
             source.take(8)  # the consumer's active time
         for _ in range(source.length()):
             identity = _read_identity(source.take(16))
-            if identity not in delivered:
-                raise MalformedData("a consumer waits for an entry that its group does not know")
-            pending.append(Pending(identity, consumer, *delivered[identity]))
+            if identity in delivered:
+                pending.append(Pending(identity, consumer, *delivered[identity]))
+            else:
+                note_damage("a consumer waits for an entry that its group does not know")
     return Group(name, last, read, consumers, sorted(pending))
 
 
