@@ -17,6 +17,7 @@ from quorate.gateways.weight import Weight
 from quorate.host import system
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway import replies
+from quorate.redis.gateway.abandoned import STALLED_SECONDS
 from quorate.redis.gateway.blocking import WaitCondition, is_nothing
 from quorate.redis.gateway.blocking_invoker import BlockingInvoker
 from quorate.redis.gateway.connection import OUTPUT_BYTES_MAX, Connection
@@ -171,6 +172,7 @@ class Client(asyncio.Protocol):
             self._pause_reading()
 
     def eof_received(self) -> bool:
+        self._note_giving_up()
         self._ended_at = self._server.roster.clock()
         if self._condition is not None:
             self._transport.abort()  # a blocked client has disconnected
@@ -188,6 +190,7 @@ class Client(asyncio.Protocol):
         self._advance()
 
     def connection_lost(self, exc: Exception | None) -> None:
+        self._note_giving_up()
         self._connection.abandon()
         if self._answer is not None and self._connection.is_popping:
             self._server.giving_back.expect(self._answer)
@@ -196,6 +199,12 @@ class Client(asyncio.Protocol):
             self._server.refusals.count("no password, and not traced to the gateway's user", self.session.address)
         self._server.roster.close(self.session)
         self._server.dismiss(self.session)
+
+    def _note_giving_up(self) -> None:
+        """At the first sign of the connection's end, expect the client to resend what it has long waited for."""
+        is_stalled = self._connection.is_waiting and perf_counter() - self.session.asked_at > STALLED_SECONDS
+        if is_stalled and not self._has_ended:
+            self._connection.remember_unanswered()
 
     def push(self, output: bytes) -> None:
         """Send a message that the client subscribed to."""

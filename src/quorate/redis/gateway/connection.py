@@ -30,6 +30,7 @@ from quorate.redis.engine.operation import (
     encode_operation,
 )
 from quorate.redis.gateway import replies
+from quorate.redis.gateway.abandoned import REFUSED_COPY
 from quorate.redis.gateway.blocking import BLOCKING, BlockingCommand, WaitCondition, is_nothing, parse_blocking
 from quorate.redis.gateway.commands import NOT_INSIDE_MULTI, SESSION_COMMANDS
 from quorate.redis.gateway.failures import describe_failure
@@ -73,6 +74,7 @@ from quorate.redis.gateway.transaction import (
     judge_again,
     may_have_large_reply,
 )
+from quorate.redis.gateway.unanswered import as_transaction, resendable
 
 OUTPUT_BYTES_MAX: Final = 1 << 20
 """Maximum bytes of locally generated replies to buffer before waiting for the client to read them."""
@@ -122,7 +124,7 @@ class Connection:
         self._denied: list[str] = []
         """The commands that scripts in the current operation may not call."""
         self._singly: deque[bytes] = deque()
-        """Commands to retry one by one, after their whole pipeline was refused for lack of permission."""
+        """Commands to send one by one: their pipeline was refused for lack of permission, or may contain a copy."""
         self._finish: Callable[[bytes], bytes] | None = None
         """Converts the operation's result to the client's reply, or None if the result is forwarded as it is."""
         self._blocked: BlockingCommand | None = None
@@ -161,7 +163,8 @@ class Connection:
     def is_ordinary(self) -> bool:
         """Whether the connection is idle and eligible for the native fast path."""
         is_busy = self._unanswered or self._singly or self._output or self._blocked or self._scanner.buffered_bytes
-        return not (is_busy or self.is_closing) and self.session.is_ordinary
+        is_checked = self._roster.abandoned.concerns(self.session)
+        return not (is_busy or is_checked or self.is_closing) and self.session.is_ordinary
 
     def adopt(self, commands: bytes, only_reads: bool) -> None:
         """Take over an operation that the native fast path submitted."""
@@ -287,6 +290,13 @@ class Connection:
         else:
             self._roster.journal.note(self.session, commands, answer)
 
+    def remember_unanswered(self) -> None:
+        """Have a copy refused of each write that may still be executed, since the client has given up waiting."""
+        sent = as_transaction(self._transaction) if self._transaction else self._unanswered + b"".join(self._singly)
+        if self._blocked is None and (commands := resendable(self._scanner.preview(sent), self.session.database)):
+            self._roster.abandoned.remember(self.session, commands)
+            self._roster.stop_express()
+
     def abandon(self) -> None:
         """Discard all buffered input and output after a disconnect."""
         self.is_closing = True
@@ -319,13 +329,18 @@ class Connection:
         It also returns None when the output buffer is full. Write the output, then call it again.
         """
         session, scanner = self.session, self._scanner
-        while not (self._unanswered or self.is_closing or self._output_bytes > OUTPUT_BYTES_MAX):
+        while not (self._unanswered or self.is_closing or (self._output_bytes > OUTPUT_BYTES_MAX and not self._singly)):
             if self._blocked is not None:
                 return self._start_pipeline(encode_command(self._blocked.arguments))
             if self._singly:
                 session.begin_command()
-                return self._start_pipeline(self._singly.popleft())
+                if not self._refuses_copy(raw := self._singly.popleft()):
+                    return self._start_pipeline(raw)
+                continue
             if session.is_plain and (run := take_pipeline(scanner, pipeline_bytes)):
+                if self._may_have_copy(run):
+                    self._singly.extend(split_commands(run))
+                    continue
                 session.begin_command()
                 return self._start_pipeline(run)
             scanner.is_authenticated = session.is_authenticated
@@ -341,6 +356,17 @@ class Connection:
             if operation := self._perform(command):
                 return operation
         return None
+
+    def _may_have_copy(self, commands: bytes) -> bool:
+        session, abandoned = self.session, self._roster.abandoned
+        return abandoned.concerns(session) and any(abandoned.has(session, raw) for raw in split_commands(commands))
+
+    def _refuses_copy(self, raw: bytes, sent: bytes = b"") -> bool:
+        """Answer a command or transaction with an error if it may repeat an abandoned one. *sent* is its EXEC."""
+        if is_copy := self._roster.abandoned.take(self.session, raw):
+            self._roster.journal.note_refusal(self.session, sent or raw, REFUSED_COPY)
+            self._reply(REFUSED_COPY)
+        return is_copy
 
     def _close_for(self, complaint: str) -> None:
         self.is_closing = True
@@ -378,6 +404,8 @@ class Connection:
             return self._watch(command)
         elif name in SUBSCRIBING:
             return self._subscribe(command)
+        elif self._refuses_copy(command.raw):
+            return None
         elif name in BLOCKING:
             return self._take(command)
         elif name in COMPLETED:
@@ -422,6 +450,8 @@ class Connection:
         commands = commands_to_ship(queue)
         if not commands and not watched:
             self._send(finish_transaction(session, self._roster, queue, replies.array([])))
+            return None
+        if self._refuses_copy(as_transaction(commands), command.raw):
             return None
         self._unanswered = command.raw
         self._transaction = commands

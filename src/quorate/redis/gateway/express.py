@@ -4,7 +4,8 @@ After a few answered operations, an eligible client's socket is handed to `quora
 such sockets in one pass. At the first input that is not a plain command, `Client` transparently takes over again.
 
 Commands that inspect or affect all clients (MONITOR, CLIENT LIST, CLIENT PAUSE, CONFIG SET) call `Express.stop`, which
-returns every client to Python and briefly suspends the fast path. Subscriptions and INFO do not.
+returns every client to Python and briefly suspends the fast path. Subscriptions and INFO do not. An operation that
+stalls does, because the fast path would not notice that its client gives up (`abandoned`).
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Callable, Iterable, Mapping
+from operator import itemgetter
 from time import perf_counter
 from typing import TYPE_CHECKING, Final, Protocol, runtime_checkable
 
@@ -21,6 +23,7 @@ from quorate.gateways.ports import Invoker, has_long_links, is_throttled
 from quorate.gateways.weight import HEAVY_BYTES, Weight
 from quorate.messages.legacy import RESEND_SUFFIX
 from quorate.redis.engine.catalogue import COMMANDS
+from quorate.redis.gateway.abandoned import STALLED_SECONDS
 from quorate.redis.gateway.forms import SPECIAL_NAMES
 from quorate.redis.gateway.limits import ScanLimits
 from quorate.redis.gateway.operations import encode_pipeline
@@ -107,6 +110,9 @@ class Express:
         self._answer_seconds = answer_seconds
         self._loop = asyncio.get_running_loop()
         self._opens_at = 0.0
+        self._recent: list[Answer] = []
+        """The operations that were submitted since the last look for stalls."""
+        self._next_look: asyncio.TimerHandle | None = None
         self._traffic = plain_traffic(limits, self._hand_back, self._note_later)
         self._loop.add_reader(self._traffic.fileno(), self._turn)
 
@@ -156,6 +162,9 @@ class Express:
     def close(self) -> None:
         """Shut down the fast path permanently."""
         self.stop()
+        if self._next_look is not None:
+            self._next_look.cancel()
+        self._recent.clear()
         self._loop.remove_reader(self._traffic.fileno())
         del self._traffic  # break the reference cycle through the native object
 
@@ -168,8 +177,20 @@ class Express:
         submitted, left = self._traffic.turn()
         if submitted:
             self._invoker.submit_all(submitted, self._answer_seconds)
+            self._recent += map(itemgetter(2), submitted)
+            if self._next_look is None:
+                self._look_for_stalls([])
         for number, data in left:
             self._clients[number].leave_express(read=data)
+
+    def _look_for_stalls(self, earlier: list[Answer]) -> None:
+        """Stop if one of the operations that were in progress at the last look still is."""
+        if not all(answer.done() for answer in earlier):
+            self.stop()
+        self._next_look = None
+        if recent := self._recent:
+            self._recent, waiting = [], [answer for answer in recent if not answer.done()]
+            self._next_look = self._loop.call_later(STALLED_SECONDS / 2, self._look_for_stalls, waiting)
 
     # The invoker calls these while it delivers results, so anything that may submit an operation is deferred.
 

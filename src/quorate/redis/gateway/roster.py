@@ -14,6 +14,7 @@ from typing import Protocol as Interface
 from quorate.gateways.strangers import describe_refusal
 from quorate.redis.engine.commands.server import REDIS_VERSION
 from quorate.redis.gateway import replies
+from quorate.redis.gateway.abandoned import AbandonedWrites
 from quorate.redis.gateway.listening import Audience
 from quorate.redis.gateway.pause import Pause
 from quorate.redis.gateway.scanner import name_of_command, split_commands
@@ -88,6 +89,7 @@ class Roster:
         """The version that the replicas report, which depends on their state format."""
         self.settings = settings or GatewaySettings()
         self.pause = pause or Pause(clock)
+        self.abandoned = AbandonedWrites(clock, self.pause)
         self.journal = Journal(clock, map(str.encode, KNOWN))
         self.opened_at = clock()
         self._started_at = int(time.time())

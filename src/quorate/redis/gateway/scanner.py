@@ -10,6 +10,7 @@ CRLF. So the service finds exactly the commands that were counted here. Errors a
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from functools import cache
 from typing import Final, NamedTuple
 
@@ -169,6 +170,14 @@ class Scanner:
         self._buffer = b""
         self._next = None
         self._restart()
+
+    def preview(self, before: bytes) -> Iterator[Command]:
+        """Yield the commands in *before*, and then the complete ones in the buffer, which stay there."""
+        twin = Scanner(self._special_names, self._limits)
+        twin.feed(before if self._refusal else before + self._buffer)  # a part of an oversized command is gone
+        while (command := twin.peek()) is not None:
+            twin.consume()
+            yield command
 
     def take_run(self, bytes_max: int) -> bytes:
         """Consume and return the raw plain commands at the front of the buffer, if any.

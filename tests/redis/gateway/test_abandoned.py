@@ -1,0 +1,194 @@
+"""A write that its client gives up on, and sends again, counts at most once."""
+
+import socket
+import struct
+import time
+from contextlib import ExitStack
+
+import pytest
+import redis
+
+from quorate.errors import RequestTimeout
+from quorate.redis.gateway import abandoned, client, connection, express
+from support.clusters import eventually
+from support.deadlines import scaled
+from support.needs import needs_native
+
+STALLED = 0.02
+
+
+class Caller:
+    """A connection that the gateway knows already."""
+
+    def __init__(self, gateway):
+        self.socket = socket.create_connection(("127.0.0.1", gateway.port), timeout=scaled(20))
+        self._lines = self.socket.makefile()
+        number = int(self.ask("CLIENT ID")[1:])
+        self.served = gateway.call(lambda: gateway.server._clients[number])
+
+    def send(self, text):
+        self.socket.sendall(b"".join(map(redis_array, text.split(";"))))
+
+    def read(self, count=1):
+        return " ".join(self._lines.readline().split()[0] for _ in range(count))
+
+    def ask(self, text):
+        self.send(text)
+        return self.read(text.count(";") + 1)
+
+    def close(self):
+        self._lines.close()
+        self.socket.close()
+
+    def give_up(self, text, *, with_reset=False):
+        self.send(text)
+        eventually(lambda: self.served._connection.is_waiting, "the wait")
+        time.sleep(2 * STALLED)
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", with_reset, 0))
+        self.close()
+        eventually(lambda: self.served._has_ended or self.served._connection.is_closing, "the close")
+
+
+def redis_array(command):
+    return b"".join(redis.Connection().pack_command(*command.split()))
+
+
+@pytest.fixture
+def gateway(start_gateway, monkeypatch):
+    """Its cluster pauses."""
+    for module in (abandoned, client, express):
+        monkeypatch.setattr(module, "STALLED_SECONDS", STALLED)
+    with start_gateway(users=[(b"bob", b"secret")]) as running:
+        running.invoker.is_holding = True
+        yield running
+        resume(running)
+
+
+@pytest.fixture
+def connect(gateway):
+    with ExitStack() as stack:
+
+        def opened():
+            stack.callback((caller := Caller(gateway)).close)
+            return caller
+
+        yield opened
+
+
+def resume(gateway):
+    gateway.invoker.is_holding = False
+    gateway.call(gateway.invoker.release)
+
+
+@pytest.mark.parametrize("with_reset", [False, True])
+@pytest.mark.parametrize("is_over", [False, True])
+def test_one_abandoned_write_refuses_one_copy(gateway, connect, with_reset, is_over):
+    connect().give_up("INCR n", with_reset=with_reset)
+    if is_over:
+        resume(gateway)
+    assert (again := connect()).ask("INCR n") == "-TIMEOUT"
+    resume(gateway)
+    assert again.ask("INCR n") == ":2"
+
+
+def test_the_writes_of_others_are_executed(gateway, connect):
+    (older := connect()).ask("SELECT 0")
+    connect().give_up("INCR n")
+    resume(gateway)
+    assert older.ask("INCR n") == ":2"
+    assert connect().ask("AUTH bob secret; INCR n") == "+OK :3"
+    assert connect().ask("SELECT 1; INCR n") == "+OK :1"
+    assert connect().ask("MULTI; INCR n; EXEC") == "+OK +QUEUED *1"
+    assert connect().ask("INCR m; INCR n; INCR n") == ":1 -TIMEOUT :5"
+
+
+def test_go_redis_resends_on_an_older_connection(gateway, connect):
+    (pooled := connect()).ask("CLIENT SETINFO LIB-NAME go-redis(,go1.25)")
+    connect().give_up("INCR n")
+    assert pooled.ask("INCR n") == "-TIMEOUT"
+
+
+def test_a_user_with_rules_is_covered(gateway, connect):
+    connect().ask("ACL SETUSER eve on >secret +incr ~*")
+    connect().give_up("AUTH eve secret; INCR n")
+    assert connect().ask("AUTH eve secret; INCR n") == "+OK -TIMEOUT"
+
+
+@pytest.mark.parametrize(
+    ("sent", "replies"),
+    [
+        ("INCR n; INCR n; EXISTS n", "-TIMEOUT -TIMEOUT -TIMEOUT"),
+        ("MULTI; INCR n; INCR n; EXEC", "+OK +QUEUED +QUEUED -TIMEOUT"),
+        ("EXISTS n; SELECT 1; INCR n; MULTI; INCR n; EXEC", "-TIMEOUT +OK -TIMEOUT +OK +QUEUED -TIMEOUT"),
+        ("XREADGROUP GROUP g c STREAMS s >", "-TIMEOUT"),
+        ("EVAL return 0", "-TIMEOUT"),
+        ("PUBLISH news hello", "-TIMEOUT"),
+    ],
+)
+def test_the_copy_of_a_pipeline_or_transaction_does_not_wait(gateway, connect, sent, replies):
+    connect().give_up(sent)
+    assert connect().ask(sent) == replies
+
+
+def test_many_refusals_all_arrive(gateway, connect, monkeypatch):
+    monkeypatch.setattr(connection, "OUTPUT_BYTES_MAX", 200)
+    connect().give_up(sent := ";".join(["INCR n"] * 9))
+    assert connect().ask(sent).split() == ["-TIMEOUT"] * 9
+
+
+def test_a_copy_behind_a_command_that_waits_is_refused_in_its_turn(gateway, connect):
+    for _ in range(2):
+        connect().give_up("WATCH other; INCR n")
+    (last := connect()).send("INCR n")
+    assert last.read() == "-TIMEOUT"
+    resume(gateway)
+    eventually(lambda: gateway.server.client_count == 1, "the end of the closed connections")
+    assert last.ask("INCRBY n 0") == ":1"
+
+
+@pytest.mark.parametrize("sent", ["EXISTS n", "MULTI; EXISTS n; EXEC", "BLMOVE a b LEFT LEFT 0.01"])
+def test_reads_and_blocking_commands_are_left_alone(gateway, connect, sent):
+    connect().give_up(sent)
+    resume(gateway)
+    assert "-TIMEOUT" not in connect().ask(sent)
+
+
+def test_a_connection_that_closes_soon_has_not_given_up(gateway, connect, monkeypatch):
+    monkeypatch.setattr(client, "STALLED_SECONDS", 3600)
+    connect().give_up("INCR n")
+    resume(gateway)
+    assert connect().ask("INCR n") == ":2"
+
+
+def test_a_write_is_remembered_until_the_pause_has_been_over_for_a_while(gateway, connect, monkeypatch):
+    monkeypatch.setattr(abandoned, "REMEMBERED_SECONDS", 0)
+    connect().give_up("INCR n; INCR n")
+    gateway.call(lambda: gateway.invoker._held[0][0].set_exception(RequestTimeout("the gateway's own timeout")))
+    eventually(lambda: gateway.server.client_count == 0, "the timeout")
+    assert connect().ask("INCR n") == "-TIMEOUT"
+    resume(gateway)
+    eventually(lambda: not gateway.server.roster.abandoned._senders, "forgetting")
+    assert connect().ask("INCR n") == ":1"
+
+
+def test_the_oldest_writes_give_way(gateway, connect, monkeypatch):
+    monkeypatch.setattr(abandoned, "COMMANDS_MAX", 2)
+    for key in "abc":
+        connect().give_up(f"INCR {key}")
+    resume(gateway)
+    assert connect().ask("INCR a; INCR b; INCR c") == ":2 -TIMEOUT -TIMEOUT"
+
+
+@needs_native
+def test_the_native_path_misses_neither_a_close_nor_a_copy(gateway, connect, monkeypatch):
+    monkeypatch.setattr(client, "PLAIN_ANSWERS", 1)
+    monkeypatch.setattr(express, "_PAUSE_SECONDS", 0.0)
+    resume(gateway)
+    (first := connect()).ask("PING")
+    eventually(lambda: first.served.is_aboard, "the native path")
+    gateway.invoker.is_holding = True
+    first.give_up("INCR n")
+    resume(gateway)
+    again = connect()
+    assert [again.ask(command) for command in ("PING", "PING", "INCR n")] == ["+PONG", "+PONG", "-TIMEOUT"]
+    eventually(lambda: again.ask("PING") and again.served.is_aboard, "the native path again")
