@@ -83,6 +83,7 @@ INTERNAL: Final = {
         "fetch_backup",
         "large_answers",
         "inspections",
+        "format_check",
         "again",
         "let_go",
     },

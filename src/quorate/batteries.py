@@ -109,7 +109,7 @@ class Dict(Generic[K, V]):
     def __reversed__(self) -> Iterator[K]:
         return reversed(self.keys())
 
-    # Formats 1 and 2 have no special methods. The steps above each one make it of the methods that they do have.
+    # With `multi_party`, a subclass's overrides close the special methods. These steps then use the public ones.
 
     def _found(self, key: K) -> Steps[list[V]]:
         value = yield quorate.call(self.get, key)
@@ -268,7 +268,7 @@ class Lock(Leased):
     until: datetime | None = None
     timer: int = 0
 
-    @waits()
+    @waits
     def acquire(self, seconds: float, *, wait: float | None = 0) -> Grant | None:
         """Take the lock for *seconds*. If it is held, also by the same client, wait for it up to *wait* seconds (None:
         for ever), and then return None. Waiters are served in order, and a call that does not wait comes after them.
@@ -340,7 +340,7 @@ class Semaphore(Leased):
             raise ValueError("a semaphore has at least one place")
         self.places = places
 
-    @waits()
+    @waits
     def acquire(self, seconds: float, *, wait: float | None = 0) -> Grant | None:
         """Take a permit for *seconds*. If all are held, wait for one up to *wait* seconds (None: for ever), and then
         return None. Waiters are served in order."""
@@ -497,7 +497,7 @@ class Queue(Delivering, Generic[T]):
         self.waiting[number] = (item, 0)
         return number
 
-    @waits(otherwise="size")
+    @waits
     def take(self, seconds: float, *, wait: float | None = 0) -> Taken[T] | None:
         """Take the first waiting item, with a visibility timeout of *seconds*. If there is none, wait for one up to
         *wait* seconds (None: for ever), and then return None. Call `done` with the delivery's number when the work is

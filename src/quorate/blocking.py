@@ -51,8 +51,6 @@ _RENEWALS: Final = 3
 """Renewals per lease duration, so that one may fail."""
 _LATE_GRANTS_MAX: Final = 3
 """Maximum attempts to acquire a lease whose grant keeps arriving after it has expired."""
-_LOOK_AGAIN_SECONDS: Final = 1.0
-"""Polling interval in formats 1 and 2, which have no timers to notify a watch of an expiry."""
 _CLOCK_RESOLUTION: Final = 1e-3
 _BLOCKS: Final = "__quorate_blocks__"
 
@@ -93,7 +91,7 @@ def without_last_parameter(
 
 
 def sent_as(other: Callable[..., Any]) -> Callable[[_Function], _Function]:
-    """Decorate a method so that clients call *other* instead, an equivalent that every state format has."""
+    """Decorate a method so that clients call *other* instead, so that a subclass's override of it applies."""
 
     def steps(opened: Any, *arguments: Any) -> Steps[Any]:
         return (yield call(getattr(opened, other.__name__), *arguments))
@@ -101,8 +99,8 @@ def sent_as(other: Callable[..., Any]) -> Callable[[_Function], _Function]:
     return in_steps(steps)
 
 
-def or_else(older: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function]:
-    """Decorate a method so that clients fall back to the steps *older* if the replicas do not have it."""
+def or_else(public: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function]:
+    """Decorate a method so that clients fall back to the steps *public* if `multi_party` closes it."""
 
     def mark(function: _Function) -> _Function:
         def steps(opened: Any, *arguments: Any) -> Steps[Any]:
@@ -111,7 +109,7 @@ def or_else(older: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function
             except LookupError as error:
                 if not _is_unknown_method(error):
                     raise
-            return (yield from older(opened, *arguments))
+            return (yield from public(opened, *arguments))
 
         return in_steps(steps)(function)
 
@@ -126,26 +124,22 @@ def _is_unknown_method(error: BaseException) -> bool:
 # Waiting
 
 
-def waits(otherwise: str | None = None) -> Callable[[_Function], _Function]:
+def waits(function: _Function) -> _Function:
     """Decorate a method `(seconds, *, wait)` so that clients retry it for *wait* seconds while it returns None.
 
-    A client retries whenever `available()` is positive, and replicas never see `wait`. Formats 1 and 2 lack
-    `available`, so there the client watches the method *otherwise*, or the fields.
+    A client retries whenever `available()` is positive, and replicas never see `wait`.
     """
 
-    def mark(function: _Function) -> _Function:
-        def steps(opened: Any, seconds: float, *, wait: float | None = 0) -> Steps[Any]:
-            return (yield from _tries(opened, function.__name__, seconds, wait, otherwise))[0]
+    def steps(opened: Any, seconds: float, *, wait: float | None = 0) -> Steps[Any]:
+        return (yield from _tries(opened, function.__name__, seconds, wait))[0]
 
-        @wraps(function)
-        def at_once(self: Any, seconds: float, *, wait: float | None = 0) -> Any:
-            if wait != 0:
-                raise TypeError("only a client can wait: leave out `wait`, and try again from a timer")
-            return function(self, seconds)
+    @wraps(function)
+    def at_once(self: Any, seconds: float, *, wait: float | None = 0) -> Any:
+        if wait != 0:
+            raise TypeError("only a client can wait: leave out `wait`, and try again from a timer")
+        return function(self, seconds)
 
-        return cast(_Function, without_last_parameter(steps, _give_back)(at_once))
-
-    return mark
+    return cast(_Function, without_last_parameter(steps, _give_back)(at_once))
 
 
 def _give_back(opened: Any, result: Any) -> Steps[None]:
@@ -158,9 +152,7 @@ def _give_back(opened: Any, result: Any) -> Steps[None]:
         )
 
 
-def _tries(
-    opened: Any, name: str, seconds: float, wait: float | None, otherwise: str | None = None
-) -> Steps[tuple[Any, float]]:
+def _tries(opened: Any, name: str, seconds: float, wait: float | None) -> Steps[tuple[Any, float]]:
     """Call the method *name* until it succeeds or *wait* expires. Return the last result, and when its call was
     sent."""
     if checked(wait) < 0:
@@ -170,14 +162,14 @@ def _tries(
     end = monotonic(cluster) + allowed
     sent, result = monotonic(cluster), (yield attempt)
     if result is None and wait != 0:
-        result, sent = yield from _retries(opened, attempt, end, otherwise)
+        result, sent = yield from _retries(opened, attempt, end)
         if result is None and allowed < checked(wait) and not isinstance(wait, Default):
             raise WatchTimeout(f"the time of `quorate.timeout` was up while waiting for {opened!r}")
     return result, sent
 
 
-def _retries(opened: Any, attempt: Pending[Any], end: float, otherwise: str | None) -> Steps[tuple[Any, float]]:
-    """Retry from the object's wait queue. If it has none, or the state format is below 4, race the other waiters."""
+def _retries(opened: Any, attempt: Pending[Any], end: float) -> Steps[tuple[Any, float]]:
+    """Retry from the object's wait queue. If it has none, or `multi_party` closes it, race the other waiters."""
     cluster, result, sent = cluster_of(opened), None, end
     if isinstance(opened, Queued):
         try:
@@ -188,7 +180,7 @@ def _retries(opened: Any, attempt: Pending[Any], end: float, otherwise: str | No
         except LookupError as error:
             if not _is_unknown_method(error):
                 raise
-    while result is None and (yield from _until_available(opened, end, otherwise)):
+    while result is None and (yield from _until_available(opened, end)):
         sent, result = monotonic(cluster), (yield attempt)
     return result, sent
 
@@ -218,20 +210,13 @@ def _in_queue(opened: Any, attempt: Pending[Any], end: float) -> Steps[tuple[Any
     return None, end
 
 
-def _until_available(opened: Any, end: float, otherwise: str | None) -> Steps[bool]:
+def _until_available(opened: Any, end: float) -> Steps[bool]:
     """Wait until the object may be available. Return False if the deadline *end* comes first."""
     cluster = cluster_of(opened)
     if (left := end - monotonic(cluster)) <= 0:
         return False
     shared = opened if clock_of(cluster) is None else None
-    try:
-        return bool((yield Wait(cluster, call(opened.available), lambda _, count: count > 0, left, shared)))
-    except LookupError as error:
-        if not _is_unknown_method(error):
-            raise
-    watched = opened if otherwise is None else call(getattr(opened, otherwise))
-    has_changed = yield Wait(cluster, watched, lambda first, latest: first != latest, min(left, _LOOK_AGAIN_SECONDS))
-    return has_changed or monotonic(cluster) < end - _CLOCK_RESOLUTION
+    return bool((yield Wait(cluster, call(opened.available), lambda _, count: count > 0, left, shared)))
 
 
 # Holding
@@ -339,9 +324,6 @@ class Held:
             grant = yield call(self._opened.renew, self.token, self._seconds)
         except RequestFailed:
             return  # the next renewal may succeed, and `check` notices if none does
-        except LookupError:
-            self._renews = False  # a semaphore of format 1 or 2
-            return
         if grant is None:
             self._renews, self._is_over = False, True
         else:

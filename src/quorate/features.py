@@ -28,7 +28,6 @@ APPROVALS: Final = 3  # and the audit log
 CLOCK_JUMPS: Final = 3  # the agreed time ignores jumps of the clocks while it is ahead of them
 LIMIT_PER_RESULT: Final = 3  # no result is dropped because earlier ones have filled the reply
 REQUEST_DIGESTS: Final = 3  # a request may be authenticated by its digest (REQ-6)
-MANY_AWAITS: Final = 3  # a replica that can read this format keeps more than 256 AWAITs of a key
 ALL_SETTINGS_IN_FILE: Final = 3
 PORTABLE_DECODE_ERRORS: Final = 3  # results do not quote a library's error
 TYPED_CLASSES: Final = 3  # values keep their types; migrations and timers
@@ -94,6 +93,7 @@ JSON_CALLS: Final = 5  # replicas convert arguments and results, and describe th
 AGREED_VALUES: Final = 5  # in new versions of classes, clocks and `random` are agreed, and entropy is refused
 
 # Format 6
+SERVED_TO_CLIENTS: Final = 6  # clients refuse a cluster in an earlier format
 REVOKE_OWNER: Final = 6  # one operation revokes all keys of an organisation
 VERSION_FORMAT: Final = 6  # the catalogue records the format in which the version of the classes was activated
 PLAIN_JSON: Final = 6  # one spelling in schemas; queries in OpenAPI's style; aliases; the place of a refused argument

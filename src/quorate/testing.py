@@ -52,7 +52,6 @@ from quorate.objects.methods import finish
 from quorate.objects.opened import (
     Pending,
     call_on,
-    refuses_types,
     results_of,
     watched_call,
     written,
@@ -487,9 +486,6 @@ class LocalWatch(Generic[_Result]):
     def _has_changed(self) -> bool:
         before, answer = self._clock.sequence_number, self._cluster.ask(self._operation, True)
         self._reads_the_clock = self._clock.sequence_number != before  # such a read has to be ordered
-        if refuses_types(self._calls, answer):
-            self._operation, _ = written(self._calls, has_types=False)
-            return self._has_changed()
         known, self._known = self._known, answer
         if answer != known:
             self._changed_at = self._clock.time

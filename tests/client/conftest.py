@@ -48,8 +48,6 @@ class FakeReplica:
         self.awaits: list[Await] = []
         self.executed: list[bytes] = []
         self.requests: list[Request] = []
-        self.was_by_digest = False
-        """Whether the last request that came was authenticated by its digest."""
         self.closed_sessions: set[int] = set()
         self.report = json.dumps({"id": replica_id}).encode()
         self.listener: Listener | None = None
@@ -106,7 +104,6 @@ class FakeReplica:
                     each.send(self.sealer.seal(reply))
                 continue
             assert isinstance(message, Request)
-            self.was_by_digest = opened.is_by_digest
             for replica in (self, *self.relay):
                 replica.answer(message, opened.envelope.payload)
 

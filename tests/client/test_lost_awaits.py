@@ -76,27 +76,6 @@ def test_one_replica_that_cannot_tell_delays_nobody(fake_cluster, run, monkeypat
     run(scenario())
 
 
-@pytest.mark.parametrize("new_replicas", [0, 2, 3])
-def test_callers_beyond_the_room_of_older_replicas_poll(fake_cluster, run, monkeypatch, new_replicas):
-    count = awaits.OLDER_AWAITS_MAX + 200
-    if new_replicas == 3:
-        monkeypatch.setattr(awaits, "POLL_SECONDS", 3600)
-
-    async def scenario():
-        async with fake_cluster() as cluster, connect(cluster.path) as client:
-            for replica in cluster.replicas:
-                replica.report = b'{"newest_state_format": %d}' % (3 if replica.replica_id < new_replicas else 2)
-            await until(lambda: len(client.connected) == 4)
-            waiting = [asyncio.ensure_future(client.until_changed(b"get %d" % key, b"0")) for key in range(count)]
-            kept = count if new_replicas == 3 else awaits.OLDER_AWAITS_MAX
-            await asyncio.gather(*waiting[kept:])
-            await until(lambda: all(len(replica.awaits) == kept for replica in cluster.replicas))
-            assert not any(one.done() for one in waiting[:kept])
-        await asyncio.gather(*waiting)  # closing wakes them
-
-    run(scenario())
-
-
 def test_callers_who_give_up_crowd_out_nobody(fake_cluster, run):
     async def scenario():
         async with fake_cluster() as cluster, connect(cluster.path) as client:

@@ -12,7 +12,6 @@ from quorate.client.openings import CHANCE_BITS, OPENING_TICKS, Openings, openin
 from quorate.client.pacing import Pacing
 from quorate.client.request_sizes import first_that_fit
 from quorate.client.session import (
-    IDLE_MICROSECONDS,
     SIGNED_AFTERWARDS,
     Completed,
     Failed,
@@ -25,7 +24,6 @@ from quorate.client.votes import Ballot
 from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.core.quorum import designated_of
 from quorate.errors import PermissionDenied, RequestRefused
-from quorate.messages.access import STATE_FORMAT
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.digests import reply_digest
 from quorate.messages.protocol import OPERATIONS_MAX, REPLICAS_MAX, Outcome, Reply, Request
@@ -55,9 +53,8 @@ class Bench:
         first_open_timestamp: int = WALL,
         first_timestamp: int = 1,
         request_bytes_max: int = 4096,
-        state_format: int = STATE_FORMAT,
     ) -> None:
-        configuration = replace(configuration_of(replica_count, request_bytes_max), state_format=state_format)
+        configuration = configuration_of(replica_count, request_bytes_max)
         authenticator = ClientAuthenticator(KeyPair(bytes([replica_count + 1]) * 32), configuration)
         self.session = Session(authenticator, configuration, first_open_timestamp, first_timestamp)
         self.now = 1_000_000
@@ -248,9 +245,9 @@ class TestOpening:
         assert len(opened) == 3
 
     def test_openings_follow_the_wall_clock(self) -> None:
-        bench = Bench(state_format=3)
+        bench = Bench()
         bench.open(b"a")
-        bench.certificate(Outcome.EXECUTED, b"1")
+        bench.certificate(Outcome.SESSION_EXPIRED)
         bench.now += 10_000_000
         bench.begin(b"b")
 
@@ -754,33 +751,11 @@ class TestClosedSessions:
 
         assert (bench.request.session, bench.request.timestamp) == (SESSION + 7, 2)
 
-    def test_an_idle_session_is_not_trusted_and_opened_anew_before_anything_is_sent(self) -> None:
-        bench = Bench(state_format=3)
-        bench.open(b"a")
-        bench.certificate(Outcome.EXECUTED, b"1")
-
-        bench.now += IDLE_MICROSECONDS - 1
-        assert not bench.session.needs_opening(bench.now)
-        bench.now += 1
-        assert bench.session.needs_opening(bench.now)
-        bench.open(b"b", session=SESSION + 7)
-        assert bench.request.operations == (b"b",)
-
-    def test_use_keeps_a_session_trusted(self) -> None:
-        bench = Bench(state_format=3)
-        bench.open(b"a")
-        bench.certificate(Outcome.EXECUTED, b"a")
-        for _ in range(5):
-            bench.now += IDLE_MICROSECONDS - 1
-            bench.complete(b"b")
-
-        assert bench.request.session == SESSION
-
     def test_a_session_that_someone_else_used_is_left(self, bench: Bench) -> None:
         bench.open(b"a")
 
         assert "outcome unknown" in str(failure(bench.certificate(Outcome.STALE)))
-        assert bench.session.needs_opening(bench.now)
+        assert bench.session.needs_opening()
 
 
 class TestRefusals:
@@ -875,7 +850,7 @@ class TestAccess:
 
         assert bench.certificate(Outcome.EXECUTED, b"done") == [Completed((b"done",))]
         assert bench.session.is_idle
-        assert bench.session.needs_opening(bench.now)
+        assert bench.session.needs_opening()
 
     def test_where_a_later_one_is_known_it_is_sent_again_above_it(self, bench: Bench) -> None:
         self.administer(bench, b"a")

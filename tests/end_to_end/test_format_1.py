@@ -43,17 +43,17 @@ def test_a_cluster_of_format_1_goes_on_with_all_it_held(start_cluster: Any, help
         assert format_1.contents(client) == {**format_1.IN_THE_CLUSTER, b"written since": b"780"}
     status = second.status()
     assert [replica["votes_lost"] for replica in status["replicas"]] == [None] * 4
-    assert status["state_format"] == 1
+    assert status["state_format"] == 7
 
 
-def test_a_cluster_of_format_1_is_upgraded_while_it_runs(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
+def test_up_raises_format_1(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
     """All replicas switch at one sequence number, keep what they held, and know it when they start again."""
     format_1.unpack(tmp_path)
     folder = tmp_path / "cluster"
     move_to_free_ports(folder)
 
     first = start_cluster(directory=folder).wait_until_up()
-    assert "the state has format 7 since sequence number" in quorate(helpers, "upgrade", folder)
+    first.line("too old to serve, and has 7 now")
     assert "there is nothing to do" in quorate(helpers, "upgrade", folder)
     with first.redis() as client:
         assert format_1.contents(client) == format_1.IN_THE_CLUSTER

@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import re
 import resource
 import shutil
 import signal
@@ -262,21 +261,6 @@ def test_a_caller_that_leaves_during_its_body_calls_nothing(web):
 def test_a_token_that_would_protect_nothing_is_refused(options):
     with pytest.raises(ValueError, match="a token cannot be empty, or be combined"):
         Gateway(None, **options)
-
-
-def test_a_cluster_of_an_older_format_is_told_to_upgrade(start_cluster, tmp_path):
-    async def run():
-        async with quorate.connect(cluster.directory, wait_seconds=60) as connected:
-            transport = httpx.ASGITransport(Gateway(connected, authenticate=False))
-            async with httpx.AsyncClient(transport=transport, base_url="http://app.example") as client:
-                return await client.get("/openapi.json"), await client.post("/quorate.Counter/n/add")
-
-    create_for_up(directory := tmp_path / "older", ("--service", "objects", "--replicas", "1"))
-    for path in directory.glob("*/cluster.toml"):
-        path.write_text(re.sub(r"(?m)^state_format = \d+", "state_format = 4", path.read_text()))
-    cluster = start_cluster(directory=directory, with_redis=False).wait_until_up()
-    for response in asyncio.run(run()):
-        assert (problem(response), "quorate upgrade" in response.json()["detail"]) == ("unavailable", True)
 
 
 H2C = {"connection": "Upgrade, HTTP2-Settings", "upgrade": "h2c", "http2-settings": "AAMAAABk"}

@@ -11,14 +11,12 @@ import pytest
 from click.testing import CliRunner
 
 import quorate
-from end_to_end import format_3
 from quorate.cli.main import cli
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
 from quorate.redis.tools import redis_operation
 from support.deadlines import scaled
 from support.members import done
-from support.old_formats import move_to_free_ports
 
 pytestmark = pytest.mark.processes
 
@@ -131,17 +129,6 @@ def test_a_liar_prevents_no_receipt(start_cluster):
             result, receipt = client.with_receipt(redis_operation([b"INCR", b"n"]), timeout=120)
             assert result == quorate.verify_receipt(receipt.to_bytes(), keys=cluster.directory).answer
             assert result == b":%d\r\n" % count
-
-
-def test_an_older_format_is_refused_until_the_upgrade(start_cluster, tmp_path):
-    format_3.unpack(tmp_path)
-    move_to_free_ports(tmp_path / "redis")
-    start_cluster(directory=tmp_path / "redis", with_redis=False).wait_until_up()
-    command = ("invoke", "redis", "--receipt", "n.json", "--", "INCR", "receipts")
-    assert "run `quorate upgrade`" in done(*command, code=1)
-    done("upgrade", "redis")
-    assert done(*command) == "1\n"
-    assert verified("n.json", "--keys", "redis")["valid"]
 
 
 def test_another_durability_is_refused_until_it_is_changed(start_cluster):

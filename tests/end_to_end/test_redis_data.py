@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -15,7 +14,6 @@ from redis.backoff import NoBackoff
 from redis.cache import CacheConfig
 from redis.retry import Retry
 
-from support.clusters import create_for_up
 from support.redis.contents import UNSUPPORTED
 from support.redis.migration import IN_2050
 
@@ -141,28 +139,12 @@ def test_scripts_are_undone_postponed_and_denied(shared_cluster: Any, helpers: A
     assert client.eval("return redis.call('del', 'runs')", 0) == 1
 
 
-def test_the_upgrade_brings_redis_7_4_to_a_running_gateway(start_cluster, helpers, tmp_path):
-    """redis-py refuses to cache before that. Afterwards, it hears of a write and of a field that expires."""
-    directory = tmp_path / "data"
-    create_for_up(directory, ("--replicas", "1"))
-    for file in directory.rglob("cluster.toml"):
-        file.write_text(re.sub(r"\nstate_format = \d+", "\nstate_format = 5", file.read_text()))
-    port = start_cluster(directory=directory).wait_until_up().redis_port
+def test_redis_py_caches_and_hears_of_a_write_and_of_a_field_that_expires(start_cluster, helpers):
+    port = start_cluster("--replicas", "1").wait_until_up().redis_port
     caching = partial(redis.Redis, port=port, protocol=3, retry=Retry(NoBackoff(), 0))
     with redis.Redis(port=port, protocol=3, single_connection_client=True) as writer:
         writer.hset("h", mapping={"brief": 1, "lasting": 2})
-        with pytest.raises(redis.ResponseError, match="quorate upgrade"):
-            writer.hexpire("h", 1, "brief")
-        assert (
-            helpers.quorate("redis", "export", f"redis://127.0.0.1:{port}/", str(directory), "--replace").returncode
-            == 0
-        )
-        with caching(cache_config=CacheConfig()) as reader, pytest.raises(redis.ConnectionError, match=r"7\.4"):
-            reader.hgetall("h")
-
-        assert helpers.quorate("upgrade", str(directory), "--timeout", "60").returncode == 0
-        helpers.eventually(lambda: writer.execute_command("HELLO", 3)[b"version"] == b"7.4.7", "the new version")
-        assert writer.info("server")["redis_version"] == "7.4.7"
+        assert writer.execute_command("HELLO", 3)[b"version"] == b"7.4.7"
         with caching(cache_config=CacheConfig()) as reader:
             assert (reader.hget("h", "lasting"), reader.get_cache().size) == (b"2", 1)
             writer.hset("h", "lasting", 3)

@@ -2,7 +2,6 @@
 
 import os
 import pty
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -70,15 +69,8 @@ def test_the_plan_comes_before_each_approval(start_cluster, tmp_path, monkeypatc
     monkeypatch.chdir(tmp_path)
     (module := Path("registry.py")).write_text(SOURCE)
     create_for_up(tmp_path / "data", ("--service", "registry", "--replicas", "1"))
-    for file in Path("data").rglob("cluster.toml"):
-        file.write_text(re.sub(r"\nstate_format = \d+", "\nstate_format = 5", file.read_text()))
     start_cluster(directory=tmp_path / "data", with_redis=False).wait_until_up()
     quorate("objects", "call", "data", "Registry", "r", "revoke", "a")
-    assert "nothing to do" in quorate("upgrade", "data", "registry")
-    assert "with their next version" in quorate("upgrade", "data")
-    assert "if only by a comment" in quorate("upgrade", "data", "registry")
-    module.write_text(SOURCE + "# a comment\n")
-    assert "from this version on" in quorate("upgrade", "data", "registry")
     assert "nothing to do" in quorate("upgrade", "data", "registry")
 
     quorate("client", "add", "data", "second", "--out", "second", "--admin")

@@ -1,4 +1,4 @@
-"""Clients of earlier releases recognise some results by their words, which therefore must not change."""
+"""Clients recognise some results by their words, which therefore must not change."""
 
 import pytest
 
@@ -6,7 +6,6 @@ from quorate.messages.access import NO_OPERATION
 from quorate.messages.legacy import legacy_code
 from quorate.messages.reasons import Code
 from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError
-from quorate.redis.engine.operation import no_operation
 from quorate.redis.engine.work import POSTPONED
 from quorate.redis.gateway.replies import last_code
 
@@ -22,9 +21,8 @@ def test_an_unknown_administrative_operation():
         (REPLY_TOO_LARGE, Code.REPLY_TOO_LARGE),
         (POSTPONED, Code.POSTPONED),
         (f"{POSTPONED} (returned by the script)", Code.OTHER),
-        (f"ERR {no_operation(ValueError(), 3)}", Code.UNKNOWN_OPERATION),
     ],
-    ids=["too large", "postponed", "of a script", "unknown"],
+    ids=["too large", "postponed", "of a script"],
 )
 def test_the_last_reply_of_a_pipeline(before, text, code):
     result = before + CommandError(text).reply

@@ -4,8 +4,9 @@ import pytest
 
 import quorate
 from objects.recorded_calls import record
-from quorate.objects import opened
+from quorate.messages.access import STATE_FORMAT
 from quorate.testing import LocalCluster
+from support.objects.old_client import fall_back_to_untyped
 
 RECORDED = {
     (1, 1): "cea0ff2d148722f7",
@@ -21,13 +22,13 @@ def test_answers_and_digests_are_those_of_older_replicas(seed, state_format):
     assert record(seed, state_format) == RECORDED[seed, state_format]
 
 
-@pytest.fixture(params=["with types", "without types"])
-def clusters(request, monkeypatch):
-    """A cluster of format 2, and what raises its format. Older clients go on calling without types."""
+@pytest.fixture
+def clusters(monkeypatch):
+    """A cluster of format 2, and what raises its format."""
     cluster = LocalCluster()
     cluster.clock.state_format = 2
-    monkeypatch.setattr(opened, "_WITHOUT_TYPES", 0 if request.param == "with types" else 10**6)
-    return cluster, lambda: setattr(cluster.clock, "state_format", 3)
+    fall_back_to_untyped(monkeypatch)
+    return cluster, lambda: setattr(cluster.clock, "state_format", STATE_FORMAT)
 
 
 @pytest.mark.parametrize("cls", [quorate.Lock, quorate.Semaphore])
@@ -48,7 +49,6 @@ def test_a_leader_goes_on(clusters):
     cluster, upgrade = clusters
     election = cluster.open(quorate.Election, "x")
     leader = election.stand("a", 10)
-    assert next(cluster.watch(election)).leader == leader
     upgrade()
     watch = cluster.watch(election, timeout=60)
     assert next(watch).leader == election.stand("b", 10) == leader

@@ -13,6 +13,7 @@ import msgspec
 import pytest
 
 import quorate
+from quorate.messages.access import STATE_FORMAT
 from quorate.objects.classes import kind_of
 from quorate.objects.format_2.classes import Method as Format2Method
 from quorate.testing import LocalCluster
@@ -34,7 +35,7 @@ def cluster():
     return LocalCluster()
 
 
-@pytest.fixture(params=[2, 3, 4], ids="format {}".format)
+@pytest.fixture(params=[6, STATE_FORMAT], ids="format {}".format)
 def any_cluster(request, cluster):
     cluster.clock.state_format = request.param
     return cluster

@@ -244,7 +244,7 @@ def test_a_full_disk_answers_repeats_and_uses_up_no_key(replica_of):
 def test_format_4_refuses_a_key(replica_of):
     replica = replica_of(Wallet)
     replica.state_format = 4
-    with pytest.raises(quorate.RequestRefused, match="state format 5"):
+    with pytest.raises(LookupError):
         add(replica, "a")
     assert replica.open(Wallet, "a").add(0) == 0
 

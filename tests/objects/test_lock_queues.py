@@ -11,6 +11,7 @@ from quorate import waiters
 from quorate.client.local_queue import local_queue
 from quorate.objects.opened import WithTicket, wait_call
 from quorate.testing import LocalCluster
+from support.objects.old_client import fall_back_to_untyped
 
 HOUR = 3_600_000_000
 
@@ -197,7 +198,8 @@ def test_a_users_timer_outlasts_a_release(cluster):
     assert semaphore.available() == 5
 
 
-def test_tokens_grow_across_an_upgrade_a_time_reset_and_a_restore(cluster, cls, lock):
+def test_tokens_grow_across_an_upgrade_a_time_reset_and_a_restore(cluster, cls, lock, monkeypatch):
+    fall_back_to_untyped(monkeypatch)
     host, other, tokens = cluster.clock, cluster.open(cls, "other"), []
 
     def use():

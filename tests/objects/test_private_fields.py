@@ -8,9 +8,11 @@ from dataclasses import dataclass
 import pytest
 
 import quorate
+from quorate.objects.calls import encode_plain
 from quorate.objects.opened import watched_call, written
 from quorate.objects.permissions import names_caller
 from support.objects.migrations import HEAD, Bank
+from support.objects.old_client import untyped
 
 
 @quorate.replicated
@@ -53,7 +55,8 @@ def test_a_watched_copy_has_no_private_fields_and_no_defaults_for_them(quorate_c
 @pytest.mark.parametrize("has_types", [True, False])
 def test_private_fields_do_not_leave_the_replicas(replica_of, has_types):
     (vase := (replica := replica_of(Auction)).open(Auction, "vase")).bid("alice", 730)
-    answer = replica.ask(*written((watched_call(vase),), has_types=has_types))
+    call = watched_call(vase)
+    answer = replica.ask(*(written((call,)) if has_types else (encode_plain([untyped(call)]), True)))
     assert b"count" in answer
     assert b"alice" not in answer
     assert (730).to_bytes(2) not in answer

@@ -51,7 +51,7 @@ class Office:
 
     def collect(self, operation=b"add 5", last_signers=()):
         async def run():
-            self.receipts = Receipts(self.group.configuration, None, self, None)
+            self.receipts = Receipts(self.group.configuration, None, self, None, None)
             self.receipts._last_signers = set(last_signers)
             return await self.receipts.collect(Request(self.client_id, self.session, 1, (operation,)), b"5", 0)
 

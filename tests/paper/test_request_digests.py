@@ -28,8 +28,11 @@ POLICIES = pytest.mark.parametrize("policy", ["signature", "mac"])
 
 
 def sealed(group: Group, session: int, timestamp: int, by_digest: bool, is_signed: bool = False) -> bytes:
-    group.clients[0].forms.uses_digests = by_digest
-    return group.request(LARGE, session, timestamp, is_signed=is_signed)
+    """Replicas also accept a large request that is authenticated directly, as stored batches may hold one."""
+    with pytest.MonkeyPatch.context() as patch:
+        if not by_digest:
+            patch.setattr("quorate.auth.authenticator.DIRECT_BYTES_MAX", 1 << 30)
+        return group.request(LARGE, session, timestamp, is_signed=is_signed)
 
 
 def totals(group: Group) -> list[int]:
@@ -62,9 +65,8 @@ def test_req_6_the_signature_is_of_the_domain_a_byte_and_the_digest() -> None:
     assert authentication == client.sign(signed) + b"\x02"
 
 
-@pytest.mark.parametrize(("state_format", "operations"), [(2, LARGE), (3, (b"add 1",))])
-def test_req_6_small_requests_and_older_clusters_keep_the_signature_of_the_bytes(state_format, operations) -> None:
-    configuration, client = replace(configuration_of(4), state_format=state_format), key_pair(200)
+def test_req_6_small_requests_keep_the_signature_of_the_bytes() -> None:
+    configuration, client, operations = configuration_of(4), key_pair(200), (b"add 1",)
     request = Request(client.public_key, 1, 1, operations)
     authentication = decode_envelope(ClientAuthenticator(client, configuration).seal(request)).authentication
     assert authentication == client.sign(configuration.domain() + encode(request))

@@ -112,8 +112,8 @@ class Export:
         answer = decode_answer(await self._ask(encode_plain([WITH_TYPES, *calls])))
         if isinstance(answer, Returned):
             return [codec.read(one, NO_CLASSES) for one in answer.values]
-        if not isinstance(answer, RaisedWithFrames) or calls[0].method == CLASSES.name:
-            raise RequestFailed("this command needs state format 4: run `quorate upgrade`")
+        if not isinstance(answer, RaisedWithFrames):
+            raise RequestFailed(f"the replicas could not read the call: {answer.kind}")
         error = describe_error(answer)
         raise (_Gone if error["type"] == LookupError.__name__ else RequestFailed)(error["message"])
 

@@ -10,7 +10,6 @@ from typing import Final
 
 import msgspec
 
-from quorate import features
 from quorate.client.aio import AsyncClient
 from quorate.client.inspection import new_nonce
 from quorate.core.quorum import primary_of, quorums_of
@@ -42,8 +41,6 @@ def obstacle(report: Health, wanted: int) -> str | None:
         replica = report.replicas[(primary + step) % report.n]
         if replica.id not in report.voting:
             return f"replica {replica.id}, which would have to lead, does not take part in view {report.view}"
-        if replica.id != wanted and (replica.newest_state_format or 0) < features.STEP_DOWN:
-            return f"replica {replica.id} runs a release that cannot be asked to step down: upgrade it"
     return None
 
 

@@ -25,6 +25,7 @@ from quorate.admin.newcomers import retire
 from quorate.admin.reloading import SourceWatcher, run_upgrade
 from quorate.admin.standing import ClusterStatus, standing_of
 from quorate.admin.start_plan import EXITED, LocalReplicas, StartPlan, plan_start
+from quorate.admin.state_format import is_too_old, raise_old_format
 from quorate.admin.ui import UI, NotConfirmed
 from quorate.admin.versions import accept_losses, running_version, switch
 from quorate.client.aio import AsyncClient
@@ -38,6 +39,7 @@ from quorate.host.manual import MANUAL
 from quorate.host.own_command import own_name
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
+from quorate.messages.access import STATE_FORMAT
 from quorate.messages.report import CHANGING_VIEW, CONNECTED, LOST_VOTES, RECOVERING
 from quorate.monitor.answers import Answer, NoAnswer
 from quorate.monitor.health import Health, assess, entered_view
@@ -188,6 +190,7 @@ class Supervisor:
         for at in plan.runnable:
             await self._start_replica(members[at], f"replica {at}", self._metrics_option(at))
         await self._await_replicas(client)
+        await self._leave_old_format(client)
         refusal = await self._use_present_classes(client)
         if self._listener is not None:
             await self._start_gateway(self._listener)
@@ -310,6 +313,19 @@ class Supervisor:
         text = f"replica {replica_id} is up: {_role(answer)}, {answer.address}, pid {answer.pid}"
         fields = {"id": replica_id, "name": name, "address": answer.address, "pid": answer.pid}
         self._emit("replica-up", text, **fields, is_primary=is_primary)
+
+    async def _leave_old_format(self, client: AsyncClient) -> None:
+        """Raise a state format that clients refuse, or else name the command and wait until somebody has run it."""
+        if client.format_check.has_passed or not is_too_old(await self._look(client)):
+            return
+        try:
+            if await raise_old_format(client, _SWITCH_SECONDS):
+                self._emit("notice", f"the state had a format that is too old to serve, and has {STATE_FORMAT} now")
+        except QuorateError as error:
+            command = f"{own_name()} upgrade {shlex.quote(str(self._cluster.path))}"
+            self._warn(f"the state's format is too old to serve, and was not raised ({error}). Run: {command}")
+            while not (standing := await self._look(client)).has_quorum or is_too_old(standing):
+                await asyncio.sleep(_WATCH_SECONDS)
 
     async def _use_present_classes(self, client: AsyncClient) -> str | None:
         """Switch the cluster to the classes on disk, if they have changed. Returns why that failed, if it did."""

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from difflib import unified_diff
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
-from quorate import features
 from quorate.admin.standing import ClusterStatus, standing_of
 from quorate.admin.ui import UI
 from quorate.backup.classes import has_versions, module_of
@@ -19,21 +18,16 @@ from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, 
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all_uncached
 from quorate.objects.calls import Returned, decode_answer, encode_plain
-from quorate.objects.checks.determinism import Finding, needs_agreed_values
 from quorate.objects.classes import SWITCH, VERSION, Kind
 from quorate.objects.code.archive import Archive, version_of
-from quorate.objects.code.sources import files_of, path_below_root, split, syntax_errors, whole_source
+from quorate.objects.code.sources import path_below_root, split, whole_source
 from quorate.objects.code.versions import stage
 from quorate.objects.evolution.migrations import read_catalogue
-from quorate.objects.evolution.plan import Plan, plan_upgrade, unsorted_sets
+from quorate.objects.evolution.plan import Plan, plan_upgrade
 from quorate.objects.inspection import READ_CATALOGUE
 from quorate.objects.opened import call_of_service, results_of, written
 from quorate.service_import import search_current_folder
 from quorate.services.loading import source_of, try_version
-
-_NOT_COMPARED: Final = (
-    "a renamed or removed field would go unnoticed before state format 4: first run `quorate upgrade` without MODULE"
-)
 
 
 class Switched(NamedTuple):
@@ -77,7 +71,7 @@ async def review(client: AsyncClient, version: str, timeout: float) -> list[str]
         if client.configuration.settings.multi_party:
             raise ConfigurationError(f"nothing was approved: {missing}")
         return [f"warning: {missing}"]
-    plan = await _plan(client, _classes_on_disk(client, module), staged_version(module), timeout) or Plan()
+    plan = await _plan(client, _classes_on_disk(client, module), staged_version(module), timeout)
     changes = plan.changes or ["no field changes, and no migration runs"]
     return [*await difference(client), *changes, *(f"warning: {one}" for one in (*plan.warnings, *plan.objections))]
 
@@ -111,8 +105,6 @@ async def preview(client: AsyncClient, module: str, timeout: float) -> Plan:
     """Return the changes that `switch` would make. Raises RequestFailed if the replicas are known to refuse them."""
     kinds = _classes_on_disk(client, module)
     plan = await _plan(client, kinds, version_of(whole_source(path_of(module))), timeout)
-    if plan is None:
-        raise RequestFailed("a dry run needs state format 4: run `quorate upgrade` without MODULE")
     if plan.objections:
         raise RequestFailed(f"the upgrade would be refused: {'; '.join(plan.objections)}")
     return plan
@@ -125,23 +117,13 @@ async def state_format_of(client: AsyncClient, timeout: float) -> int:
     return state_format
 
 
-def unfit_for_format(sources: Mapping[str, bytes], state_format: int) -> list[Finding]:
-    """Return what would be deterministic only in a newer state format."""
-    remedy = f"the cluster has state format {state_format}, so first run `quorate upgrade` without MODULE, or "
-    found = needs_agreed_values(sources) if state_format < features.AGREED_VALUES else []
-    return [one._replace(remedy=remedy + one.remedy) for one in found]
-
-
-async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeout: float) -> Plan | None:
-    """Plan an upgrade against the cluster's class catalogue. Returns None if the state format is too old for that."""
+async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeout: float) -> Plan:
+    """Plan an upgrade against the cluster's class catalogue."""
     operation = encode_plain([("", "", READ_CATALOGUE.name, ())])
     answer = decode_answer(await client.ask_later(operation, only_reads=True, timeout=timeout))
-    state_format, files = await state_format_of(client, timeout / 2), files_of(path_of(client.configuration.service))
-    if found := unfit_for_format({name: files[name] for name in files.keys() - syntax_errors(files)}, state_format):
-        raise RequestFailed(f"nothing was changed: {found[0]}")
     if not isinstance(answer, Returned):
-        return None
-    plan = plan_upgrade(read_catalogue(answer.values[0]), kinds, version, state_format)
+        raise RequestFailed("nothing was changed: the replicas do not describe their classes")
+    plan = plan_upgrade(read_catalogue(answer.values[0]), kinds, version, await state_format_of(client, timeout / 2))
     if plan.unreadable:
         raise RequestFailed(f"nothing was changed: {'; '.join(plan.unreadable)}")
     return plan
@@ -158,25 +140,23 @@ async def switch(client: AsyncClient, module: str, timeout: float, show: Callabl
     *show* gets the plan before anything is approved. It may raise, and returns whether it has waited for an answer.
     """
     kinds = _classes_on_disk(client, module)  # a version that cannot be used would stop all replicas
-    version, plan = staged_version(module), Plan(warnings=unsorted_sets(kinds))
+    version = staged_version(module)
     async with _within(timeout):
         if (running := await running_version(client)) == version:
             standing = await standing_of(client, timeout / 2)
             if pending := await pending_version(client, standing):
                 await client.access.permit_version(version)  # revokes the other version's approval
-            if (standing.report.state_format or 0) >= features.VERSION_FORMAT:
-                plan = await _plan(client, kinds, version, timeout) or plan
+            plan = await _plan(client, kinds, version, timeout)
             return Switched(module, version, is_new=False, taken_back=pending or None, plan=plan)
         left_out = await refuse_unless_staged(client, version, timeout / 2)
-        unchecked = plan._replace(warnings=[*plan.warnings, _NOT_COMPARED], may_lose_values=True)
-        plan = await _plan(client, kinds, version, timeout) or unchecked
+        plan = await _plan(client, kinds, version, timeout)
     has_waited = show(plan := plan._replace(warnings=[*plan.warnings, *left_out]))
     async with _within(timeout):
         if has_waited:
             await refuse_unless_staged(client, version, timeout / 2)
             if await running_version(client) not in (running, version):
                 raise RequestFailed("nothing was changed: another version is in force by now; repeat the command")
-        with suppress(PermissionDenied):  # the service says why, or the state's format knows no approvals
+        with suppress(PermissionDenied):  # the service says why
             await client.access.permit_version(version)
         await carry_out(client, version)
     return Switched(module, version, is_new=True, plan=plan)
@@ -213,7 +193,7 @@ async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float
         if isinstance(answer, NoAnswer) or version not in answer.class_versions
     ]
     if lacking and not (
-        len(answers) - len(lacking) >= quorums_of(len(answers)).quorum and await _needs_approvals(client)
+        len(answers) - len(lacking) >= quorums_of(len(answers)).quorum and await needs_approvals(client)
     ):
         raise RequestFailed(
             f"nothing was changed: {', '.join(lacking)} did not answer, or did not have version {version} of "
@@ -231,6 +211,7 @@ async def running_version(client: AsyncClient) -> str:
 async def pending_version(client: AsyncClient, standing: ClusterStatus) -> str | None:
     """Return the version that is approved but not yet active, if any."""
     approved = standing.approved_version
+    client.format_check.waive()  # the proposal to raise an old format has to be listed
     return approved if approved and approved != await _ask(client, VERSION) else None
 
 
@@ -241,7 +222,7 @@ async def carry_out(client: AsyncClient, version: str) -> None:
     try:
         await put_into_force(client, version)
     except RequestFailed as error:
-        if not await _needs_approvals(client):
+        if not await needs_approvals(client):
             raise
         raise RequestFailed(
             f"version {version} is approved, but not in force ({error}). Any administrator can put it into force with "
@@ -249,7 +230,8 @@ async def carry_out(client: AsyncClient, version: str) -> None:
         ) from None
 
 
-async def _needs_approvals(client: AsyncClient) -> bool:
+async def needs_approvals(client: AsyncClient) -> bool:
+    """Whether changes need the approval of several administrators."""
     try:
         return (await client.access.proposals()).needed > 1
     except PermissionDenied:  # this client is no administrator, or the state's format knows no approvals
@@ -272,6 +254,7 @@ async def pin_version(client: AsyncClient) -> None:
     Until then each replica runs the classes that it first started with, so a joining replica might run newer ones.
     """
     if has_versions(client.configuration.service):
+        client.format_check.waive()  # an upgrade may need a backup or a replacement first
         operation, _ = written((call_of_service(client, VERSION, ()),))
         with suppress(PermissionDenied):  # the upgrade itself reports the reason
             await client.invoke(operation)

@@ -19,7 +19,7 @@ from hashlib import blake2b
 from hmac import compare_digest
 from typing import TYPE_CHECKING, Any, Final
 
-from quorate import features, native
+from quorate import native
 from quorate.auth.keys import SIGNATURE_BYTES, Half, KeyPair, PublicKey, session_key
 from quorate.config import ClusterConfiguration
 from quorate.core.ports import Opened
@@ -400,27 +400,19 @@ def _matches(key: bytes, envelope: Envelope, mac: bytes) -> bool:
 
 
 class RequestForms:
-    """Authenticates a client's requests in the cheapest form that all replicas know (REQ-6)."""
+    """Authenticates a client's requests directly, or by their digest if they are large (REQ-6)."""
 
-    def __init__(self, keys: _Keys, has_macs: bool, state_format: int) -> None:
+    def __init__(self, keys: _Keys, has_macs: bool) -> None:
         self._keys = keys
         self._has_macs = has_macs
-        self.uses_digests = state_format >= features.REQUEST_DIGESTS
-        self.has_lasting_sessions = state_format >= features.LASTING_SESSIONS
-        self.may_complain = state_format >= features.COMPLAINTS
-        self.when_costly: Callable[[], None] | None = None
-        """Callback for when a large request cannot be authenticated by digest, because the state format is too old."""
 
     def authenticate(self, payload: bytes, is_signed: bool = False) -> bytes:
         """Return the signature or MAC vector for an encoded request. *is_signed* forces a signature."""
-        is_large = len(payload) > DIRECT_BYTES_MAX
-        if is_large and self.uses_digests:
+        if len(payload) > DIRECT_BYTES_MAX:
             covered = _in_place_of_request(request_digest(payload))
             marks = bytes([SIGNED_DIGEST]), bytes([MACS_OF_DIGEST])
         else:
             covered, marks = payload, (_SIGNED if self._has_macs else b"", b"")
-            if is_large and self.when_costly is not None:
-                self.when_costly()
         if is_signed or not self._has_macs:
             return self._keys.key_pair.sign(self._keys.request_domain + covered) + marks[0]
         return decode_envelope(_seal_for_all(covered, self._keys.to_replicas)).authentication + marks[1]
@@ -438,8 +430,7 @@ class ClientAuthenticator:
         """Switch to the keys of *configuration*. The caller must then call `mailbox` again."""
         self._keys = _Keys(self._key_pair, configuration)
         self._policy = policy_of(configuration)
-        state_format = max(configuration.state_format, features.RECONFIGURATION if configuration.chain else 0)
-        self.forms = RequestForms(self._keys, self._policy[Request] is Scheme.VECTOR, state_format)
+        self.forms = RequestForms(self._keys, self._policy[Request] is Scheme.VECTOR)
         """Authenticates requests. It is a separate object, so that the native mailbox can hold it without creating a
         reference cycle that the garbage collector cannot see.
         """

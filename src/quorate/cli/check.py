@@ -14,7 +14,8 @@ import click
 
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
-from quorate.admin.versions import path_of, state_format_of, unfit_for_format
+from quorate.admin.standing import in_time
+from quorate.admin.versions import path_of
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError
@@ -49,7 +50,7 @@ _TIMEOUT_SECONDS: Final = 30.0
     "directory",
     type=click.Path(path_type=Path),
     metavar="DIRECTORY",
-    help="Judge by the state format of this running cluster, instead of the newest one.",
+    help="Also check that this running cluster's state format is recent enough.",
 )
 @passphrase_option
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
@@ -73,7 +74,7 @@ def check(context: click.Context, module: str, quick: bool, directory: Path | No
     if quick and not replicated_classes(files):
         raise ConfigurationError(f"{name} has no replicated class: write `@quorate.replicated` above one")
     if directory is not None:
-        found += unfit_for_format(files, _state_format_of(directory))
+        _require_format(directory)
     differences, untested = ([], []) if quick else _run(module)
     found += [] if quick else _not_served(module, path)
     if as_json:
@@ -103,14 +104,14 @@ def warnings_of(service: str) -> list[str]:
     return warnings
 
 
-def _state_format_of(directory: Path) -> int:
+def _require_format(directory: Path) -> None:
     load_requester(directory, ask_passphrase)
 
-    async def ask() -> int:
+    async def ask() -> None:
         async with connect(directory, _TIMEOUT_SECONDS) as client:
-            return await state_format_of(client, _TIMEOUT_SECONDS)
+            await in_time(client.format_check.require(), _TIMEOUT_SECONDS)
 
-    return asyncio.run(ask())
+    asyncio.run(ask())
 
 
 def _line_of(finding: Finding) -> str:

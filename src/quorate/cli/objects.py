@@ -11,7 +11,6 @@ from typing import Any, BinaryIO, Final, NoReturn
 
 import click
 
-from quorate import features
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.object_export import USE_A_COPY, Export, is_unchanged_during
@@ -22,12 +21,11 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
 from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
-from quorate.client.aio import AsyncClient
-from quorate.errors import ConfigurationError, RequestFailed
+from quorate.errors import ConfigurationError
 from quorate.host.writing import put_in_place
 from quorate.objects.calls import JSON_SUFFIX, RaisedWithFrames, Returned, decode_answer
 from quorate.objects.classes import NAMES
-from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SCHEMAS, SHOW
+from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
 from quorate.objects.json_calls import describe_error, encode_call
 from quorate.objects.tracebacks import format_frames
 from quorate.objects.values import codec
@@ -169,8 +167,8 @@ def call(
     if not name:
         raise ConfigurationError("NAME is empty: name an object")
     words = {WORDS: list(map(_parse, arguments))}
-    in_format_5 = None if method.startswith("*") else _call(kind, name, method + JSON_SUFFIX, words)
-    answered = _invoke(directory, timeout, _call(kind, name, method, words), receipt, in_format_5)
+    called = method if method.startswith("*") else method + JSON_SUFFIX
+    answered = _invoke(directory, timeout, _call(kind, name, called, words), receipt)
     result = _result_of(answered, as_json, [text for _, text, _ in words[WORDS]])
     if as_json:
         print_json({"result": as_json_value(result)})
@@ -239,20 +237,12 @@ def _send(directory: Path, timeout: float, as_json: bool, operation: bytes) -> A
     return _result_of(_invoke(directory, timeout, operation), as_json)
 
 
-def _invoke(
-    directory: Path, timeout: float, operation: bytes, receipt: Path | None = None, in_format_5: bytes | None = None
-) -> Answered:
+def _invoke(directory: Path, timeout: float, operation: bytes, receipt: Path | None = None) -> Answered:
     _require_classes(directory)
 
     async def invoke() -> Answered:
         async with connect(directory, timeout) as client:
-            chosen = in_format_5 if in_format_5 and await _has_json_calls(client, timeout) else operation
-            answered = await invoke_with_receipt(client, chosen, timeout, receipt)
-            if not isinstance(decode_answer(answered.result), Returned) and not await _knows(
-                client, CLASSES.name, timeout
-            ):
-                raise RequestFailed("this command needs state format 4: run `quorate upgrade`")
-            return answered
+            return await invoke_with_receipt(client, operation, timeout, receipt)
 
     return asyncio.run(invoke())
 
@@ -269,16 +259,6 @@ def _result_of(answered: Answered, as_json: bool, words: Sequence[str] = ()) -> 
         _fail(answer, as_json, words)
     assert isinstance(answer, Returned)
     return codec.read(answer.values[0], Scope())
-
-
-async def _has_json_calls(client: AsyncClient, timeout: float) -> bool:
-    """The client's file may be older than the last upgrade, so the replicas have the last word."""
-    return client.configuration.state_format >= features.JSON_CALLS or await _knows(client, SCHEMAS.name, timeout)
-
-
-async def _knows(client: AsyncClient, method: str, timeout: float) -> bool:
-    answer = await client.ask_later(_call("", "", method, {}), only_reads=True, timeout=timeout)
-    return isinstance(decode_answer(answer), Returned)
 
 
 def _fail(answer: RaisedWithFrames, as_json: bool, words: Sequence[str]) -> NoReturn:

@@ -151,7 +151,8 @@ def up(
     that a replica that a call has crashed is started again, to vote on dropping that call (see call_cpu_ms).
 
     If the replicated classes have changed, it upgrades them as `quorate upgrade` does. If that may lose or misread
-    data, it needs a yes at a terminal, or --yes.
+    data, it needs a yes at a terminal, or --yes. It raises a state format before 6, which clients refuse. If that needs
+    a yes or an approval, it runs only the replicas until `quorate upgrade` has succeeded.
 
     \b
     With --json each line has `event`, `text` and these fields:

@@ -9,7 +9,8 @@ import click
 
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
-from quorate.admin.standing import ClusterStatus, in_time
+from quorate.admin.standing import in_time
+from quorate.admin.state_format import raise_format
 from quorate.admin.versions import Switched, accept_losses, difference, preview, switch
 from quorate.backup.classes import has_versions
 from quorate.cli.common.directory import (
@@ -20,11 +21,8 @@ from quorate.cli.common.options import Seconds, json_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.terminal import Terminal
-from quorate.errors import ConfigurationError, RequestFailed, RequestTimeout
+from quorate.errors import ConfigurationError
 from quorate.messages.access import STATE_FORMAT
-from quorate.monitor.diagnosis import who_lacks_format
-from quorate.monitor.disks import nearly_full_disks, would_raise_alarm
-from quorate.monitor.survey import ask_all
 from quorate.objects.evolution.plan import Plan
 from quorate.wording import printable
 
@@ -138,26 +136,5 @@ def _switch(directory: Path, module: str, timeout: float, as_json: bool, yes: bo
 
 
 async def _upgrade(directory: Path, timeout: float, terminal: Terminal) -> int | None:
-    """Switch to the newest state format. Return the sequence number of the switch, or None if it is already in use."""
     async with connect(directory, timeout) as client:
-        standing = ClusterStatus(client.configuration, await ask_all(client, timeout))
-        report = standing.report
-        if report.state_format == STATE_FORMAT:
-            return None
-        lacking = list(who_lacks_format(report.replicas, STATE_FORMAT))
-        if would_raise_alarm(report.replicas):
-            lacking += ["the new format would refuse writes", *nearly_full_disks(report.replicas)]
-        if lacking:
-            raise RequestFailed(f"nothing was changed: {'; '.join(lacking)}")
-        if shut_out := standing.shut_out_by_upgrade:
-            for line in shut_out:
-                terminal.warn(line)
-            terminal.confirm("Shut them out?")
-        try:
-            async with asyncio.timeout(timeout):
-                return await client.access.raise_state_format(STATE_FORMAT)
-        except TimeoutError:
-            raise RequestTimeout(
-                f"no quorum of replicas answered within {timeout:g} seconds; repeating the command "
-                "does no harm, and tells whether the format was raised"
-            ) from None
+        return await raise_format(client, timeout, terminal)

@@ -24,6 +24,7 @@ from quorate.client.clean_ups import wait_for_clean_ups
 from quorate.client.coalescer import Coalescer
 from quorate.client.distance import Distance
 from quorate.client.following import look_when_cut_off, write_down
+from quorate.client.format_check import FormatCheck
 from quorate.client.inspection import Inspections
 from quorate.client.large_answers import LargeAnswers
 from quorate.client.openings import CHANCE_BITS, OPENING_TICKS, opening_timestamp
@@ -38,7 +39,6 @@ from quorate.client.single_reads import SingleReads
 from quorate.client.solo import SoloSession
 from quorate.client.timeouts import INVOKE_SECONDS as INVOKE_SECONDS
 from quorate.client.timeouts import WithDefault, seconds_to_send, timeout_of
-from quorate.client.upgraded import UpgradeWatch
 from quorate.client.waiting import ClientLimits, Operation, Receiver, Waiting, bytes_of, deadline_after
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
@@ -98,14 +98,12 @@ class AsyncClient:
         self._is_closed = False
         self._bulk: AsyncClient | None = None
         self._loop = asyncio.get_running_loop()
-        self._asks_directly = configuration.settings.read_only_path
         self._made_of = (key_pair, limits, link_limits, credentials)
         self._authenticator = ClientAuthenticator(key_pair, configuration)
         hearers = (self._receive, self._link_changed, credentials, self._refused, self.follow)
         self._replicas = Replicas(key_pair, configuration, self._authenticator, link_limits, *hearers)
         self._pacing = Pacing(configuration, self._replicas.progress)
         self.inspections = Inspections(self._authenticator, self._replicas)
-        self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self.inspections.ask)
         self._distance = Distance(self._replicas.round_trips, self.inspections.ask, self._pacing)
         self._backups = BackupQuestions(self._authenticator, self._replicas)
         self.access: Final = Administration(self._make_solo_session)
@@ -114,11 +112,13 @@ class AsyncClient:
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
         self._coalescer.distance = self._distance
-        self._receipts = Receipts(configuration, self._make_solo_session, self.inspections, reach)
+        self.format_check = FormatCheck(lambda: self.configuration, self.inspections.ask, self._choose_paths)
+        self._receipts = Receipts(configuration, self._make_solo_session, self.inspections, reach, self.format_check)
         reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing, self._may_probe)
-        self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self.inspections.ask)
+        self._awaits = Awaits(self._authenticator, configuration.replica_count, send)
         self._single_reads = SingleReads(self._authenticator, send)
         self._queries = Queries(reads, send, self._coalescer, configuration, limits, reach, self._mailbox)
+        self._choose_paths()
         self._let_mailbox_send()
 
     def submit(
@@ -310,12 +310,10 @@ class AsyncClient:
             return
         self._coalescer.recall()
         self._queries.recall(microseconds_now())
-        self._upgrade.close()
         self._distance.reset()
         configuration = self.configuration = replace(configuration, clients=present.clients)
-        self._asks_directly = configuration.settings.read_only_path
+        self._choose_paths()
         self._authenticator.follow(configuration)
-        self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self.inspections.ask)
         self._replicas.connect(configuration)
         self._mailbox = self._make_mailbox()
         self._let_mailbox_send()
@@ -387,7 +385,7 @@ class AsyncClient:
     def close(self) -> None:
         """Close the links. Operations that are in progress fail with RequestFailed."""
         self._is_closed = True
-        self._upgrade.close()
+        self.format_check.close()
         self._distance.close()
         self._awaits.close()
         self._queries.close()
@@ -417,11 +415,13 @@ class AsyncClient:
         key_pair, limits, link_limits, credentials = self._made_of
         return AsyncClient(key_pair, self.configuration, limits, link_limits, credentials)
 
+    def _choose_paths(self, refusal: RequestRefused | None = None) -> None:
+        """Until the state format has passed its check, reads wait with the writes."""
+        self._asks_directly = self.format_check.has_passed and self.configuration.settings.read_only_path
+        self._coalescer.hold(None if self.format_check.has_passed else self.format_check.start, refusal)
+
     def _reach(self) -> Reach:
-        quorums = quorums_of(self.configuration.replica_count)
-        needed = quorums.quorum if self.configuration.settings.read_only_path else quorums.weak
-        failures, remedy = self._replicas.describe_unreachable(), self._replicas.remedy()
-        return Reach(len(self.connected), quorums.replica_count, needed, failures, remedy, self.is_throttled)
+        return self._replicas.reach(self.is_throttled)
 
     @property
     def is_cut_off(self) -> bool:

@@ -4,30 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import Callable
 from typing import Final
 
-from quorate import features
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.reads import NONCE_BITS
 from quorate.core.quorum import quorums_of
-from quorate.errors import RequestFailed
 from quorate.messages.digests import answer_digest
 from quorate.messages.reads import AWAIT_BYTES_MAX, Await, ReadReply
-from quorate.messages.report import Report
 
 AWAIT_SECONDS: Final = 15.0
 """Maximum wait before the caller reads again. Replicas keep an AWAIT slightly longer."""
 POLL_SECONDS: Final = 1.0
 """Fallback polling interval: for time-dependent results, full AWAIT tables, or too few reachable replicas."""
-OLDER_AWAITS_MAX: Final = 128
-"""Maximum concurrent AWAITs while the client depends on a replica limited to state format 2. Further callers poll.
-
-Such a replica keeps 256 AWAITs per key and silently drops the rest, and other processes may share the key.
-"""
-_POLLS_PER_SECOND: Final = 5000
-"""Maximum combined polling rate of the callers in excess of `OLDER_AWAITS_MAX`."""
 
 
 class _Awaited:
@@ -47,65 +36,15 @@ class _Awaited:
         self.timer = asyncio.get_running_loop().call_later(seconds, self.is_over.set)
 
 
-class _Room:
-    """Finds out on demand whether a quorum of replicas supports more than `OLDER_AWAITS_MAX` concurrent AWAITs."""
-
-    def __init__(self, replica_count: int, inspect: Callable[[int], Awaitable[Report]]) -> None:
-        self.quorums = quorums_of(replica_count)
-        self._inspect = inspect
-        self._asked: dict[int, asyncio.Task[None]] = {}
-        self._with_room: set[int] = set()
-        self._is_enough = asyncio.Event()
-        self._next_poll = 0.0
-        self._polling = 0
-        """How many callers wait for the next poll."""
-
-    async def is_found(self) -> bool:
-        """Wait until a quorum is known to support many AWAITs, and return True. Return False if the time for the next
-        poll, which all callers share, comes first.
-        """
-        if self._is_enough.is_set():
-            return True
-        for replica in range(self.quorums.replica_count):
-            if replica not in self._asked:
-                self._asked[replica] = asyncio.create_task(self._ask(replica))
-        now = asyncio.get_running_loop().time()
-        if now >= self._next_poll:
-            self._next_poll, self._polling = now + max(POLL_SECONDS, self._polling / _POLLS_PER_SECOND), 0
-        self._polling += 1
-        return await _is_set_within(self._is_enough, self._next_poll - now)
-
-    def forget(self, replica: int) -> None:
-        """Discard what is known of a replica, since it may have restarted with another version."""
-        if replica in self._asked:
-            self._asked.pop(replica).cancel()
-        self._with_room.discard(replica)
-        if len(self._with_room) < self.quorums.quorum:
-            self._is_enough.clear()
-
-    async def _ask(self, replica: int) -> None:
-        with suppress(RequestFailed):
-            newest = (await self._inspect(replica)).newest_state_format
-            if newest is not None and newest >= features.MANY_AWAITS:
-                self._with_room.add(replica)
-        if len(self._with_room) >= self.quorums.quorum:
-            self._is_enough.set()
-
-
 class Awaits:
     """Sends AWAIT long polls, and wakes their callers when the result of a read may have changed."""
 
     def __init__(
-        self,
-        authenticator: ClientAuthenticator,
-        replica_count: int,
-        send: Callable[[int, bytes], bool],
-        inspect: Callable[[int], Awaitable[Report]],
+        self, authenticator: ClientAuthenticator, replica_count: int, send: Callable[[int, bytes], bool]
     ) -> None:
         self._authenticator = authenticator
         self._quorums = quorums_of(replica_count)
         self._send = send
-        self._room = _Room(replica_count, inspect)
         self._awaited: dict[int, _Awaited] = {}
         self._shared: dict[tuple[bytes, bytes], _Awaited] = {}
         """The newest AWAIT for each operation and digest of its result. Equal watches share it."""
@@ -134,7 +73,6 @@ class Awaits:
 
     def send_again(self, replica: int) -> None:
         """Resend the unanswered AWAITs to a reconnected replica, which may have restarted or lost messages."""
-        self._room.forget(replica)
         for awaited in self._awaited.values():
             if replica not in awaited.answered:
                 self._send(replica, awaited.frame)
@@ -143,12 +81,9 @@ class Awaits:
         """End all pending waits, and use the quorums of a new configuration from now on."""
         self.close()
         self._quorums = quorums_of(replica_count)
-        self._room.quorums = self._quorums
 
     def close(self) -> None:
         """Wake all waiters, so that they read again and see that the client is closed, refused or reconfigured."""
-        for replica in range(self._quorums.replica_count):
-            self._room.forget(replica)
         for awaited in self._awaited.values():
             awaited.is_over.set()
 
@@ -156,8 +91,6 @@ class Awaits:
         """Wait until the result of *operation* may differ from *known*. The caller then reads again."""
         if len(operation) > AWAIT_BYTES_MAX:
             await asyncio.sleep(POLL_SECONDS)
-            return
-        if len(self._awaited) >= OLDER_AWAITS_MAX and not await self._room.is_found():
             return
         watch = operation, answer_digest(known)
         awaited = self._shared.get(watch)
@@ -183,10 +116,3 @@ class Awaits:
         seconds = AWAIT_SECONDS if sent >= self._quorums.quorum else POLL_SECONDS
         awaited = self._awaited[nonce] = _Awaited(nonce, frame, seconds)
         return awaited
-
-
-async def _is_set_within(event: asyncio.Event, seconds: float) -> bool:
-    with suppress(TimeoutError):
-        async with asyncio.timeout(seconds):
-            await event.wait()
-    return event.is_set()

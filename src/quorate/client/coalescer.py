@@ -125,6 +125,7 @@ class Coalescer:
         self.launch: Launch | None = None
         """The native sender, which also delivers results to callers. If None, Python does both."""
         self.distance: Distance | None = None
+        self._ask_first: Callable[[], object] | None = None
         self._limits = limits
         self._reach = reach
         """Reports the connected replicas, for timeout messages."""
@@ -254,7 +255,6 @@ class Coalescer:
             if lane.number in answered:
                 lane.session.give_back(now)
                 self._end(lane, now)
-                self._alarm.set(lane.session.next_question())
             elif lane.number in lacking:
                 lane.session.await_results(now)
                 self._alarm.set(lane.session.next_deadline())
@@ -305,6 +305,19 @@ class Coalescer:
             lane.session.follow(configuration, now)
             self._settle(lane, now)
 
+    def hold(self, ask_first: Callable[[], object] | None, refusal: RequestRefused | None) -> None:
+        """Call *ask_first* instead of sending, or with None send again. A *refusal* fails the operations that wait."""
+        self._ask_first = ask_first
+        if refusal is not None:
+            self._fail_unsent(refusal)
+        elif self._queue:
+            self._schedule()
+
+    def _fail_unsent(self, error: RequestRefused) -> None:
+        self._queue.shut()
+        fail_all(self._queue, error)
+        self._queue.clear()
+
     def refuse(self, error: RequestRefused | None) -> None:
         """Record that the replicas refuse this client, or with None that they accept it again.
 
@@ -314,9 +327,7 @@ class Coalescer:
         self._refusal = error
         if error is None or self._is_closed:
             return
-        self._queue.shut()
-        fail_all(self._queue, error)
-        self._queue.clear()
+        self._fail_unsent(error)
         for lane in self._lanes:
             if lane.session.is_opening or isinstance(error, ClusterReplaced):
                 fail_all(lane.carried, error)
@@ -333,6 +344,9 @@ class Coalescer:
             self._schedule()
             return
         self._queue.shut()
+        if self._queue and self._ask_first is not None:
+            self._ask_first()
+            return
         while self._queue:
             now = microseconds_now()
             held_until = max(self._held_until(), self._linger.held_until(len(self._queue), now))
@@ -397,13 +411,12 @@ class Coalescer:
                 self._mailbox.audit(session, timestamp)
 
     def _free_lane(self, now: int) -> _Lane | None:
-        """Return an idle session, preferring one that is already open. Sessions open one at a time: before state format
-        4, a later opening makes an earlier one stale."""
+        """Return an idle session, preferring one that is already open. Sessions open one at a time."""
         free = [lane for lane in self._lanes if lane.session.is_idle or self._desert(lane)]
         if len(self._lanes) - len(free) >= self._concurrency():
             return None
         free = [lane for lane in free if lane in self._lanes[: self._sessions_max]]
-        ready = next((lane for lane in free if not lane.session.needs_opening(now)), None)
+        ready = next((lane for lane in free if not lane.session.needs_opening()), None)
         if ready is not None or any(lane.session.is_opening for lane in self._lanes):
             return ready
         if not free:
@@ -433,16 +446,6 @@ class Coalescer:
                     fail_all(carried, effect.error)
                     self._schedule()
         self._alarm.set(lane.session.next_deadline())
-        self._ask_if_open(lane, now)
-
-    def _ask_if_open(self, lane: _Lane, now: int) -> None:
-        """Send an idle session's keep-alive (`client.rest`)."""
-        if self._is_closed:
-            return
-        if (question := lane.session.ask_if_open(now)) is not None:
-            for replica_id in question.receivers:
-                self._send(replica_id, question.frame)
-        self._alarm.set(lane.session.next_question())
 
     def _send_request(self, lane: _Lane, effect: SendRequest, now: int) -> None:
         if self._mailbox is not None:
@@ -494,9 +497,7 @@ class Coalescer:
             self._sweep(now)
         for lane in self._lanes:
             deadline = lane.session.next_deadline()
-            if deadline is None:
-                self._ask_if_open(lane, now)
-            elif now >= deadline:
+            if deadline is not None and now >= deadline:
                 self._settle(lane, now)
             else:
                 self._alarm.set(deadline)

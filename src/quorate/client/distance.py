@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from quorate import features
 from quorate.client.pacing import Pacing
 from quorate.core.estimates import LONG_ROUND_TRIP, largest_confirmed, spacing_for
 from quorate.core.quorum import quorums_of
@@ -44,7 +43,7 @@ class Distance:
         self._connections: dict[int, int] = {}
         self._spacing = 0
         self.connections = 0
-        """How many connections of clients the replicas have, if the state format lets each have many sessions."""
+        """How many connections of clients the replicas have."""
         self._pause, self._next_round = FIRST_PAUSE_SECONDS, 0.0
 
     def spacing(self) -> int:
@@ -80,8 +79,7 @@ class Distance:
             onward = largest_confirmed((_microseconds(peer.ping_seconds) for peer in peers.values()), faults)
             self._by_replica[replica] = max(_microseconds(own[replica]), onward)
             self._spacing = spacing_for(largest_confirmed(self._by_replica.values(), faults))
-            if (report.state_format or 0) >= features.LASTING_SESSIONS:
-                self._connections[replica] = report.client_links or 0
+            self._connections[replica] = report.client_links or 0
             self.connections = largest_confirmed(self._connections.values(), faults)
 
 

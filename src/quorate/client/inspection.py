@@ -84,11 +84,8 @@ class Inspections:
             self._replicas.send(replica_id, self._authenticator.seal_question(question, replica_id))
 
     def complain(self, outvoted: set[int]) -> None:
-        """Report outvoted replicas to the cluster, for `quorate doctor`, if the state format supports complaints."""
-        forms = self._authenticator.forms
-        if outvoted and not forms.may_complain and forms.when_costly is not None:
-            forms.when_costly()  # check whether the cluster was upgraded
-        for accused in outvoted if forms.may_complain else ():
+        """Report outvoted replicas to the cluster, for `quorate doctor`."""
+        for accused in outvoted:
             for replica_id in self._replicas.connected:
                 self.send(replica_id, Complaint(self.client_id, accused))
 

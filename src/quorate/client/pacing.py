@@ -38,8 +38,6 @@ USUAL_LASTS: Final = 512
 """Number of requests after which the baseline latency may be lowered. Lowering it at once would let the latency
 fluctuations of a busy machine trigger bursts of multicast requests all the time.
 """
-FAR: Final = 30_000
-"""Round-trip time, in microseconds, from which a client counts as distant and spends work to save round trips."""
 MAKING_SHARE: Final = 16
 """Divisor of the expected transfer time of large results, giving the extra time allowed for computing them."""
 _MICROSECONDS_A_BYTE: Final = 1
@@ -70,11 +68,6 @@ class FixedPacing:
         self._first_interval = first_interval_of(configuration)
         self._has_samples = configuration.settings.slow_primary_factor > 0
         self._reply_bytes_max = configuration.settings.reply_bytes_max
-
-    @property
-    def is_far(self) -> bool:
-        """Whether latency to the replicas is known to be high."""
-        return False
 
     def answered(self, began: int, size: int, now: int, results: int = 0) -> None:
         """Record a completed request. *size* and *results* are in bytes."""
@@ -116,11 +109,6 @@ class Pacing(FixedPacing):
         self._wary_until = 0
         self._largest = self._largest_until = 0
         """Size of the largest recent results, and when that record expires."""
-
-    @property
-    def is_far(self) -> bool:
-        """Whether latency to the replicas is known to be high."""
-        return self._estimator.shortest >= FAR
 
     @property
     def shortest_answer(self) -> int:

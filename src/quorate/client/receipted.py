@@ -33,7 +33,7 @@ async def perform(
         results = results_of(calls, answer)
         return results[0] if isinstance(what, Pending) else results
 
-    operation, _ = written(calls, has_types=calls[0].kind is not None)
+    operation, _ = written(calls)
     try:
         answer, receipt = await invoke(operation, seconds_to_send(timeout_of(calls, timeout)))
     except NoReceipt as error:

@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Final, NamedTuple
 
-from quorate import features
 from quorate.client.coalescer import error_of
+from quorate.client.format_check import FormatCheck
 from quorate.client.inspection import Inspections, new_nonce
 from quorate.client.request_sizes import check_operation
 from quorate.client.signatures import Signatures
@@ -20,7 +19,6 @@ from quorate.client.silence import NO_ANSWER, Reach, explain
 from quorate.client.solo import SoloSession
 from quorate.client.waiting import CLOSED
 from quorate.config import ClusterConfiguration
-from quorate.core.quorum import quorums_of
 from quorate.errors import NoReceipt, RequestFailed, RequestNotSent, RequestRefused, RequestTimeout
 from quorate.messages.proofs import Attest
 from quorate.messages.protocol import Inspection, Request
@@ -32,7 +30,6 @@ IN_PROGRESS_MAX: Final = 8
 CALLERS_MAX: Final = 65_536
 _PAUSE_SECONDS: Final = (0.02, 1.0)
 """Minimum and maximum delay between ATTEST retries."""
-_REPORT_SECONDS: Final = 2.0
 
 
 class _Gathering(NamedTuple):
@@ -49,18 +46,20 @@ class Receipts:
         make_session: Callable[[], SoloSession],
         inspections: Inspections,
         reach: Callable[[], Reach],
+        format_check: FormatCheck,
     ) -> None:
         self.sessions: Final[list[SoloSession]] = []
         """The receipt sessions. The client forwards replies and link events to them."""
         self._configuration = configuration
         self._make_session, self._inspections, self._reach = make_session, inspections, reach
+        self._format_check = format_check
         self._idle: list[SoloSession] = []
         self._room = asyncio.Semaphore(min(IN_PROGRESS_MAX, configuration.settings.sessions_per_client))
         self._callers = 0
         self._gatherings: dict[int, _Gathering] = {}
         """The signature collections in progress, by nonce."""
         self._last_signers: set[int] = set()
-        self._has_format = self._is_closed = False
+        self._is_closed = False
         self.is_replaced = False
         """Whether the cluster was restored or replaced. If so, requests fail and no signatures can be collected."""
 
@@ -97,7 +96,7 @@ class Receipts:
         self._callers += 1
         try:
             async with asyncio.timeout(timeout), self._room:
-                await self._require_format()
+                await self._format_check.require()
                 solo, began = self._take_session(), asyncio.get_running_loop().time()
                 result = await self._execute(solo, operation)
                 request = Request(self._inspections.client_id, *solo.sent, (operation,))
@@ -126,31 +125,6 @@ class Receipts:
             )
         if self._callers >= CALLERS_MAX:
             raise RequestNotSent(f"{CALLERS_MAX} operations wait for receipts already: wait for some of them")
-
-    async def _require_format(self) -> None:
-        """Wait until f + 1 replicas report a state format with receipts. `cluster.toml` has only the initial format."""
-        while not (self._has_format or self._is_closed or self.is_replaced):
-            quorums, formats = quorums_of(self._configuration.replica_count), []
-            asking = [asyncio.create_task(self._format_at(one)) for one in range(quorums.replica_count)]
-            try:
-                for answer in asyncio.as_completed(asking):
-                    formats.append(await answer)
-                    if sum(one >= features.RECEIPTS for one in formats) >= quorums.weak:
-                        self._has_format = True
-                        break
-            finally:
-                for task in asking:
-                    task.cancel()
-            if not self._has_format and sum(map(bool, formats)) >= quorums.quorum:
-                raise RequestNotSent(f"receipts need state format {features.RECEIPTS}: run `quorate upgrade`")
-            if not self._has_format:
-                await asyncio.sleep(_PAUSE_SECONDS[0])
-
-    async def _format_at(self, replica_id: int) -> int:
-        """Return a replica's state format, or 0 if it does not answer."""
-        with suppress(RequestFailed):
-            return (await self._inspections.ask(replica_id, _REPORT_SECONDS)).state_format or 1
-        return 0
 
     def _take_session(self) -> SoloSession:
         if not self._idle:

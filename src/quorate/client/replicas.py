@@ -13,6 +13,7 @@ from typing import Final
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.chain import follow
 from quorate.auth.keys import KeyPair
+from quorate.client.silence import Reach
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, ClusterReplaced, PermissionDenied, RequestRefused
@@ -227,6 +228,13 @@ class Replicas:
         missing = len(replica_ids) or self._enough - len(self.connected)
         otherwise = _BUSY if 0 < missing <= asked.count(Code.HANDSHAKE_SILENT) else ""
         return next((remedy for code, remedy in _REMEDIES.items() if code in asked), otherwise)
+
+    def reach(self, is_throttled: bool) -> Reach:
+        """How many replicas are connected and needed, and why the others are not."""
+        quorums = quorums_of(self._configuration.replica_count)
+        needed = quorums.quorum if self._configuration.settings.read_only_path else quorums.weak
+        failures = self.describe_unreachable()
+        return Reach(len(self.connected), quorums.replica_count, needed, failures, self.remedy(), is_throttled)
 
     def refusal(self) -> RequestRefused | None:
         """Return the error with which a quorum refuses this client, or None if no quorum does."""

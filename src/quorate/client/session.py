@@ -9,7 +9,7 @@ caller's `REQUEST`. `_RULES` says what follows from each outcome in each step.
 
 **Never twice.** A cluster keeps only the sessions of a client that were used last. "Session closed" leaves open whether
 an earlier copy of the request was executed (C3), so the request fails. "Session expired" says that none was, so the
-caller may send it again (SESS-3). Before state format 4 there is no such answer, and an idle session is opened anew.
+caller may send it again (SESS-3).
 
 **Timestamps** of openings, and of requests after idling, come from the wall clock, with random bits below it. If that
 of an opening is too old (STALE), the session is opened with a larger one.
@@ -26,7 +26,6 @@ from quorate.client.outstanding import Outstanding, Step
 from quorate.client.pacing import MAKING_SHARE, FixedPacing
 from quorate.client.pacing import first_interval_of as first_interval_of
 from quorate.client.request_sizes import check_size, first_that_fit
-from quorate.client.rest import SESSIONS_MIN, Rest
 from quorate.client.silence import Reach, explain
 from quorate.client.votes import Ballot, Results
 from quorate.config import ClusterConfiguration
@@ -115,10 +114,8 @@ class Session:
         self._openings = Openings(first_open_timestamp, 1 + (first_timestamp - 1) % _SPREAD, ticks)
         self._next_timestamp = first_timestamp
         self._session: int | None = None
-        self._is_lasting = False
         self._announced_links = 0
         self._last_used = 0
-        self._rest: Rest | None = None
         self._operations: tuple[bytes, ...] | None = None
         self._outstanding: Outstanding | None = None
         self._effects: list[SessionEffect] = []
@@ -157,12 +154,9 @@ class Session:
         """The replica that is probably the primary."""
         return primary_of(self._views.believed, self._quorums.replica_count)
 
-    def needs_opening(self, now: int) -> bool:
-        """Whether a request that begins now has to open a session first."""
-        if self._session is None:
-            return True
-        is_quiet = not self._is_lasting and now - self._last_used >= IDLE_MICROSECONDS
-        return is_quiet and (self._rest is None or now - self._rest.open_at >= IDLE_MICROSECONDS)
+    def needs_opening(self) -> bool:
+        """Whether the next request has to open a session first."""
+        return self._session is None
 
     @property
     def awaited(self) -> tuple[int, int]:
@@ -174,7 +168,7 @@ class Session:
         """Whether a reply of this session and timestamp may be of use."""
         outstanding = self._outstanding
         if outstanding is None and self._lent_at is None:
-            return self._rest is not None and self._rest.awaits(session, timestamp)
+            return False
         if outstanding is None:
             return (session, timestamp) == (self._session, self._next_timestamp - 1)
         return outstanding.request.timestamp == timestamp and outstanding.request.session == session
@@ -202,7 +196,7 @@ class Session:
             raise RuntimeError("a session has one outstanding request: wait for it, or abandon it")
         check_size(self._configuration, operations)
         self._operations = operations
-        if self.needs_opening(now):
+        if self.needs_opening():
             self._open(now)
         else:
             self._request(now)
@@ -223,8 +217,6 @@ class Session:
         self._views.state(reply.replica, reply.view)
         if self._outstanding is not None and self.awaits(reply.session, reply.timestamp):
             self._outstanding.take(reply)
-        elif self._rest is not None and self._rest.awaits(reply.session, reply.timestamp):
-            self._rest.receive(reply)
 
     def believe(self, ballot: Ballot, voters: Iterable[tuple[int, int, bool]], now: int) -> None:
         """Complete the current request with an agreed outcome, whose replies the native extension has counted.
@@ -261,7 +253,6 @@ class Session:
         self._use(configuration)
         self._pacing.follow(configuration)
         self._unreliable.clear()
-        self._rest = None
         if (sent := self._outstanding) is None:
             return
         assert self._operations is not None
@@ -306,22 +297,6 @@ class Session:
         effects, self._effects = self._effects, []
         return effects
 
-    # -------------------------------------------------------------------------------------------- resting
-
-    def next_question(self) -> int | None:
-        """Time of the next keep-alive (`ask_if_open`)."""
-        if not self._pacing.is_far or self._rest is None or self._session is None or not self.is_idle:
-            return None
-        return self._rest.next_question(self._last_used)
-
-    def ask_if_open(self, now: int) -> SendRequest | None:
-        """Return the keep-alive request for this idle session, if one is due (`client.rest`)."""
-        due = self.next_question()
-        if self._rest is None or due is None or now < due:
-            return None
-        self._rest.asked(now)
-        return SendRequest(self._everyone, self._authenticator.seal(self._rest.opening))
-
     # -------------------------------------------------------------------------------------------- lending
 
     def lend(self, now: int) -> Loan | None:
@@ -330,7 +305,7 @@ class Session:
         End the delegation with `give_back` on success, or else with `take_back`. Returns None if the request must go
         through `begin`.
         """
-        if self._session is None or self._to_sign or self.needs_opening(now) or self._pacing.results_time(now):
+        if self._session is None or self._to_sign or self._pacing.results_time(now):
             return None
         timestamp, client = self._timestamp_at(now), self._authenticator.client_id
         if self._unreliable:
@@ -388,22 +363,16 @@ class Session:
     # --------------------------------------------------------------------------------------------- sending
 
     def _open(self, now: int) -> None:
-        forms = self._authenticator.forms
-        if self._session is not None and not forms.has_lasting_sessions and forms.when_costly is not None:
-            forms.when_costly()
-        self._session, self._rest, self._is_lasting = None, None, forms.has_lasting_sessions
+        self._session = None
         timestamp = self._openings.next(now)
         if timestamp > NUMBER_MAX:
             self._fail(f"the client {self._name()} has used up its opening timestamps: give it a new key")
             return
-        opening = Request(self._authenticator.client_id, 0, timestamp, ())
-        if not self._is_lasting and self._configuration.settings.sessions_per_client >= SESSIONS_MIN:
-            self._rest = Rest(opening, self._quorums.quorum)
-        self._send(Step.OPENING, opening, now)
+        self._send(Step.OPENING, Request(self._authenticator.client_id, 0, timestamp, ()), now)
 
     def _timestamp_at(self, now: int) -> int:
         """Return the next request timestamp. After idling it jumps to the clock, above closed sessions' (SESS-3)."""
-        if self._is_lasting and now - self._last_used >= IDLE_MICROSECONDS:
+        if now - self._last_used >= IDLE_MICROSECONDS:
             return max(self._next_timestamp, self._openings.next(now))
         return self._next_timestamp
 
@@ -552,7 +521,7 @@ class Session:
         """Fail the request: its session is closed, and an earlier copy may have been executed."""
         self._fail(
             "the session was closed while the request was on its way: outcome unknown, it is not sent again; "
-            "raise sessions_per_client, run `quorate upgrade` if it is due, or give each process a key of its own"
+            "raise sessions_per_client, or give each process a key of its own"
         )
 
     def _on_stale_request(self, ballot: Ballot, now: int) -> None:

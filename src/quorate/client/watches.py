@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar
 
 from quorate.client.timeouts import checked, seconds_left
 from quorate.errors import WatchTimeout
-from quorate.objects.opened import refuses_types, results_of, watched_call, written
+from quorate.objects.opened import results_of, watched_call, written
 
 if TYPE_CHECKING:
     from quorate.client.client_thread import Job
@@ -32,13 +32,6 @@ class _Watch(Generic[_Result]):
         self._operation, _ = written((self._call,))
         self._known: bytes | None = None
         self._is_closed = False
-
-    def _is_to_be_repeated(self, answer: bytes) -> bool:
-        """Re-encode the call if an older state format refused it. Return whether to resend it."""
-        if not refuses_types((self._call,), answer):
-            return False
-        self._operation, _ = written((self._call,), has_types=False)
-        return True
 
     def _result_of(self, answer: bytes) -> _Result:
         self._known = answer
@@ -69,7 +62,7 @@ class Watch(_Watch[_Result], Generator[_Result, None, None]):
             if not job.wait(seconds):
                 raise self._late(seconds)
             self._next = None
-            if not job.is_of_parent and not self._is_closed and not self._is_to_be_repeated(job.result()):
+            if not job.is_of_parent and not self._is_closed:
                 return self._result_of(job.result())
         raise StopIteration
 
@@ -113,7 +106,7 @@ class AsyncWatch(_Watch[_Result], AsyncGenerator[_Result, None]):
         if not future.done():
             raise self._late(seconds)
         self._next = None
-        return await self.asend(None) if self._is_to_be_repeated(future.result()) else self._result_of(future.result())
+        return self._result_of(future.result())
 
     async def athrow(self, error: Any, *_: Any) -> NoReturn:
         """End the watch, and raise *error*, as a generator does. `aclose` uses it."""

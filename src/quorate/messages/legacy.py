@@ -1,7 +1,6 @@
-"""Maps the error texts of releases up to 0.3 to error codes.
+"""Maps the texts of frozen results to error codes.
 
-Their clients and gateways read the results below too, so replicas keep these words in every state format. Do not add
-to the table: give a new cause a field or a type.
+Replicas keep these words in every state format. Do not add to the table: give a new cause a field or a type.
 """
 
 from __future__ import annotations
@@ -15,23 +14,13 @@ RESEND_SUFFIX: Final = ", ask for less at once"
 """Suffix of the results that the native gateway leaves to Python."""
 
 _PATTERNS: Final = {
-    # Results
     Code.REPLY_TOO_LARGE: rf"ERR the replies of one operation exceed the limit of this service{RESEND_SUFFIX}\Z",
     Code.POSTPONED: (
         rf"TRYAGAIN not executed: the commands before this one have used up operation_work_ms{RESEND_SUFFIX}\Z"
     ),
     Code.TOO_MUCH_WORK: "ERR the command needs more work than operation_work_ms = ",
     Code.UNKNOWN_COMMAND: "(?i:ERR unknown command)",  # Redis' own words
-    Code.UNKNOWN_OPERATION: (
-        "ERR not a Redis operation|not an operation on the access table|the replicas have no replicated class ;"
-    ),
-    # Status reports
-    Code.STORAGE_DAMAGED: "STORAGE",
-    Code.CERTIFICATE_INVALID: ".*certificate not accepted",
-    Code.NATIVE_CRASHED: ".*crashed",
-    Code.WRONG_SESSION_KEY: (
-        r"(?:PrePrepare|Prepare|Commit|Status|Decided|FetchBatches|Batches|FetchState|StatePieces) is not authentic\Z"
-    ),
+    Code.UNKNOWN_OPERATION: "not an operation on the access table",
 }
 _match: Final = re.compile("|".join(f"(?P<{code}>{pattern})" for code, pattern in _PATTERNS.items())).match
 

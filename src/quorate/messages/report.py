@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Annotated, Final
 
 import msgspec
@@ -10,7 +10,6 @@ from msgspec import Meta, Struct
 
 from quorate.messages.batch_report import BatchReport
 from quorate.messages.fields import Natural
-from quorate.messages.legacy import legacy_code
 from quorate.messages.proofs import EVIDENCE_MAX, EvidenceName
 from quorate.messages.reasons import Code
 
@@ -207,7 +206,7 @@ class Report(Struct, frozen=True, kw_only=True):
     """Set only in the response to a query for one batch, which has no other fields."""
     codes: dict[str, str] = {}
     """The codes of the texts in `links`, `refused`, `incidents` and `compiled_parts`, by text. They are listed apart
-    because older clients expect plain texts in those fields."""
+    because clients of 0.6 expect plain texts in those fields."""
 
     def code_of(self, text: str | None) -> Code:
         """Return the code of a text in this report. Codes from later releases map to `OTHER`."""
@@ -219,17 +218,4 @@ class Report(Struct, frozen=True, kw_only=True):
 
 def read_report(fields: Mapping[str, object]) -> Report:
     """Parse a report. Raises msgspec.ValidationError if a field has the wrong type, as a faulty replica's may."""
-    report = msgspec.convert(fields, Report)
-    return report if "codes" in fields else msgspec.structs.replace(report, codes=_legacy_codes(report))
-
-
-def _legacy_codes(report: Report) -> dict[str, str]:
-    """Infer the codes from the texts, for releases up to 0.3, which send none."""
-    uses_macs = report.settings.get("replica_authentication") != "signature"
-    sources: dict[Code, Iterable[str]] = {
-        Code.STORAGE_DAMAGED: report.incidents,
-        Code.CERTIFICATE_INVALID: report.links.values(),
-        Code.NATIVE_CRASHED: [report.compiled_parts or ""],
-        Code.WRONG_SESSION_KEY: [refusal.reason for refusal in report.refused if uses_macs],
-    }
-    return {text: code for code, texts in sources.items() for text in texts if legacy_code(text) is code}
+    return msgspec.convert(fields, Report)

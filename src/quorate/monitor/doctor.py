@@ -100,9 +100,8 @@ class _Case:
         self.is_comparable = len(self.answering) >= min(2, len(self.replicas))
         self.is_complete = len(self.answering) == len(self.replicas)
         """Whether all replicas answered. If not, checks that cover every replica are inconclusive."""
-        observers = sum((one.newest_state_format or 0) >= features.COMPLAINTS for one in self.answering)
-        self.is_observed = observers >= self.quorums.weak
-        """Whether f + 1 answering replicas record evidence and client complaints. Releases up to 0.3 do not."""
+        self.is_observed = len(self.answering) >= self.quorums.weak
+        """Whether f + 1 replicas answered, which evidence and complaints need."""
 
 
 def examine(evidence: Evidence) -> list[Check]:

@@ -13,7 +13,6 @@ import msgspec
 
 from quorate import features
 from quorate.contract.nesting import call_nested
-from quorate.objects import calls
 from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import with_default
@@ -118,16 +117,6 @@ class Method:
         self.check(bound)
         return written
 
-    def write_arguments_format_2(self, bound: dict[str, Any], *, is_complete: bool) -> bytes:
-        """Encode arguments positionally and untyped. Trailing defaults are omitted unless *is_complete*."""
-        names = list(self.types)
-        while names and not is_complete and names[-1] not in bound:
-            names.pop()
-        try:
-            return calls.encode([bound[name] if name in bound else self.defaults[name] for name in names])
-        except (TypeError, OverflowError, ValueError) as error:
-            raise TypeError(f"{self.title}: {error}; this needs a newer state format: run `quorate upgrade`") from None
-
     def read_arguments_format_2(self, written: msgspec.Raw, signatures: Sequence[Sequence[str]]) -> dict[str, Any]:
         """Decode positional arguments into a dict by name. Their number selects the client's signature from
         *signatures*, which is newest first."""
@@ -181,16 +170,13 @@ class Method:
                 f"{self.title} returned a {name}, which cannot travel: return plain data ({error})"
             ) from None
 
-    def read_result(self, written: msgspec.Raw, scope: Scope, *, has_types: bool) -> Any:
+    def read_result(self, written: msgspec.Raw, scope: Scope) -> Any:
         """Decode the method's result. For a generic class such as `Queue[Job]` it is converted to the type argument, as
-        it may come from an older client, or from a program whose `Job` is in another module.
+        it may have been stored without types, or by a program whose `Job` is in another module.
         """
         is_ready_made = self.owner.__module__ == "quorate.batteries"
-        read, unfit = partial(codec.read_answer, scope=scope, refuses_renames=not is_ready_made), ""
-        if has_types:
-            result, unfit = read(written) if self._is_generic else read(written, is_as_declared=self.returns.fits)
-        else:
-            result = self.returns.read_format_2(written)
+        read = partial(codec.read_answer, scope=scope, refuses_renames=not is_ready_made)
+        result, unfit = read(written) if self._is_generic else read(written, is_as_declared=self.returns.fits)
         if self._is_generic:
             result = self.returns.adapt(result, strictly=Strictly.BY_NAME)
             unfit = unfit and read(codec.write(result))[1]

@@ -13,20 +13,16 @@ from contextlib import suppress
 from functools import cache, wraps
 from types import FunctionType, MethodType
 from typing import Any, Final, Generic, NamedTuple, NoReturn, ParamSpec, Protocol, TypeVar, cast, get_args, get_origin
-from weakref import WeakKeyDictionary
 
 import msgspec
 
-from quorate.errors import KeyReused, MethodFailed, RequestRefused
-from quorate.messages.legacy import legacy_code
-from quorate.messages.reasons import Code
+from quorate.errors import KeyReused, MethodFailed
 from quorate.objects.calls import (
     WITH_TYPES,
     Call,
     Raised,
     RaisedWithFrames,
     RaisedWithTypes,
-    ReturnedWithTypes,
     decode_answer,
     encode_plain,
 )
@@ -34,7 +30,6 @@ from quorate.objects.classes import DELETE, EVERY, FIELDS, HIDDEN, OF_SERVICE, K
 from quorate.objects.deliveries import GIVE_BACK
 from quorate.objects.descriptors import Unreadable
 from quorate.objects.exceptions import read_exception
-from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.idempotency import current_key, key_for, with_key
 from quorate.objects.lock_queues import TICKET, WAIT
 from quorate.objects.methods import Method
@@ -55,9 +50,6 @@ _ASK_LATER: Final = "__quorate_ask_later__"
 _WATCHED_AS: Final = "__quorate_watched_as__"
 IN_CLIENT: Final = "__quorate_in_client__"
 """Name of the attribute that holds a method's `InClient`."""
-_WITHOUT_TYPES: Final = 100
-"""Number of operations sent untyped after replicas in state format 1 or 2 reject a typed call."""
-_without_types: Final[WeakKeyDictionary[Cluster, int]] = WeakKeyDictionary()
 
 
 class Cluster(Protocol):
@@ -101,21 +93,14 @@ class Pending(Generic[_Result]):
         self._opened: Final = opened
         self._arguments: Final = arguments
 
-    def _written(self, has_types: bool) -> Call:
-        kind, method, opened = self.kind, self.method, self._opened
-        if has_types and kind is not None:
-            return Call(kind.full_name, opened.name, method.name, msgspec.Raw(self._arguments))
-        bound = codec.read(self._arguments, opened.scope)
-        arguments = method.write_arguments_format_2(bound, is_complete=kind is None or not kind.is_built_in)
-        return Call("" if kind is None else kind.name, opened.name, method.name, msgspec.Raw(arguments))
+    def _written(self) -> Call:
+        assert self.kind is not None
+        return Call(self.kind.full_name, self._opened.name, self.method.name, msgspec.Raw(self._arguments))
 
-    def _result(self, written: msgspec.Raw, has_types: bool) -> Any:
-        kind, method = self.kind, self.method
-        result = method.read_result(written, self._opened.scope, has_types=has_types)
-        if kind is None or method.name != FIELDS:
+    def _result(self, written: msgspec.Raw) -> Any:
+        kind, result = self.kind, self.method.read_result(written, self._opened.scope)
+        if kind is None or self.method.name != FIELDS:
             return result
-        if not has_types:
-            result = {name: kind.types[name].adapt(value) for name, value in in_format_2(kind).read(result).items()}
         hidden = result.pop(HIDDEN, [])
         hidden += [name for name in kind.fields if name not in result and name.startswith("_")]
         missing = [name for name in kind.fields if name not in result and name not in hidden]
@@ -137,18 +122,29 @@ class Pending(Generic[_Result]):
         return MethodFailed(f"{self.method.title} raised {told.kind}: {', '.join(map(str, told.arguments))}")
 
 
+class _OfService(Pending[Any]):
+    """A call of the service itself. Its values are plain, and it has the same encoding in every state format."""
+
+    def _written(self) -> Call:
+        arguments = codec.read(self._arguments, self._opened.scope)
+        return Call("", "", self.method.name, msgspec.Raw(encode_plain(list(arguments.values()))))
+
+    def _result(self, written: msgspec.Raw) -> Any:
+        return msgspec.msgpack.decode(written)
+
+
 class _WatchedAs(Pending[Any]):
-    """A watched call that is sent as the method *other* (see `watched_as`), if the replicas support typed calls."""
+    """A watched call that is sent as the method *other* (see `watched_as`)."""
 
     def __init__(self, call: Pending[Any], other: Method) -> None:
         super().__init__(call._opened, call.method, call._arguments)
         self._other: Final[Pending[Any]] = Pending(call._opened, other, call._arguments)
 
-    def _written(self, has_types: bool) -> Call:
-        return self._other._written(has_types) if has_types else super()._written(has_types)
+    def _written(self) -> Call:
+        return self._other._written()
 
-    def _result(self, written: msgspec.Raw, has_types: bool) -> Any:
-        return self._other._result(written, has_types)[0] if has_types else super()._result(written, has_types)
+    def _result(self, written: msgspec.Raw) -> Any:
+        return self._other._result(written)[0]
 
 
 class AsStored(Pending[tuple[Any, Any]]):
@@ -157,13 +153,12 @@ class AsStored(Pending[tuple[Any, Any]]):
     def __init__(self, call: Pending[Any]) -> None:
         super().__init__(call._opened, call.method, call._arguments)
 
-    def _result(self, written: msgspec.Raw, has_types: bool) -> Any:
-        stored = codec.read(written, Scope()) if has_types else msgspec.msgpack.decode(written)
-        return stored, super()._result(written, has_types)
+    def _result(self, written: msgspec.Raw) -> Any:
+        return codec.read(written, Scope()), super()._result(written)
 
 
 class WithTicket(Pending[Any]):
-    """A call carrying a lock waiter's ticket (`objects.lock_queues`). Requires the typed encoding."""
+    """A call carrying a lock waiter's ticket (`objects.lock_queues`)."""
 
     def __init__(self, call: Pending[Any], ticket: int) -> None:
         scope = call._opened.scope
@@ -233,7 +228,8 @@ def call_of_all(cls: type[Any], cluster: Cluster, name: str, call: str, argument
 
 def call_of_service(cluster: Cluster, name: str, arguments: tuple[Any, ...]) -> Pending[Any]:
     """Build a service-level call (`objects.classes.OF_SERVICE`)."""
-    return _Opened(cluster, None, "", OpenScope()).call(OF_SERVICE[name], arguments, {})
+    call = _Opened(cluster, None, "", OpenScope()).call(OF_SERVICE[name], arguments, {})
+    return _OfService(call._opened, call.method, call._arguments)
 
 
 def deletion(opened: Any) -> Pending[bool]:
@@ -268,37 +264,12 @@ def watched_call(watched: Any) -> Pending[Any]:
     return inside.call(EVERY[FIELDS], (), {})
 
 
-def written(calls: tuple[Pending[Any], ...], *, has_types: bool | None = None) -> tuple[bytes, bool]:
+def written(calls: tuple[Pending[Any], ...]) -> tuple[bytes, bool]:
     """Encode calls as one operation. Return it and whether it is read-only."""
-    if has_types is None and calls and isinstance(calls[0], WithTicket):
-        has_types = True
-    elif has_types is None:
-        has_types = bool(calls) and calls[0].kind is not None and not (_without_types and _is_older(calls[0].cluster))
-    operation = encode_plain([WITH_TYPES] * has_types + [call._written(has_types) for call in calls])
+    has_types = bool(calls) and calls[0].kind is not None
+    operation = encode_plain([WITH_TYPES] * has_types + [call._written() for call in calls])
     key = current_key.get() and key_for(call.method for call in calls)
     return with_key(operation, *key) if key else operation, all(call.method.only_reads for call in calls)
-
-
-def _is_older(cluster: Cluster) -> bool:
-    left = _without_types.pop(cluster, 0)
-    if left > 1:
-        _without_types[cluster] = left - 1
-    return left > 0
-
-
-def refuses_types(calls: tuple[Pending[Any], ...], answer: bytes) -> bool:
-    """Whether *answer* says that the replicas do not support typed calls. If so, resend *calls* untyped: none ran."""
-    if b"LookupError" not in answer[:80]:  # spares decoding every result twice
-        return False
-    told = decode_answer(answer)
-    if not isinstance(told, Raised) or told.kind != "LookupError" or not told.arguments:
-        return False
-    if legacy_code(str(told.arguments[0])) is not Code.UNKNOWN_OPERATION:
-        return False
-    if key_for(call.method for call in calls):
-        raise RequestRefused("`quorate.once` needs state format 5, and nothing was executed: run `quorate upgrade`")
-    _without_types[calls[0].cluster] = _WITHOUT_TYPES
-    return True
 
 
 def results_of(calls: tuple[Pending[Any], ...], answer: bytes) -> list[Any]:
@@ -315,26 +286,17 @@ def results_of(calls: tuple[Pending[Any], ...], answer: bytes) -> list[Any]:
         elif isinstance(told, RaisedWithFrames) and told.frames:
             error.add_note(format_frames(told.frames))
         raise error
-    has_types = isinstance(told, ReturnedWithTypes)
-    return [call._result(value, has_types) for call, value in zip(calls, told.values, strict=True)]
+    return [call._result(value) for call, value in zip(calls, told.values, strict=True)]
 
 
-def perform(
-    calls: tuple[Pending[Any], ...], ask: Callable[[bytes, bool], bytes], answer: bytes | None = None
-) -> list[Any]:
-    """Send calls as one operation, unless its *answer* is given, and return their results."""
-    if answer is None:
-        answer = ask(*written(calls))
-    return results_of(calls, ask(*written(calls, has_types=False)) if refuses_types(calls, answer) else answer)
+def perform(calls: tuple[Pending[Any], ...], ask: Callable[[bytes, bool], bytes]) -> list[Any]:
+    """Send calls as one operation, and return their results."""
+    return results_of(calls, ask(*written(calls)))
 
 
-async def perform_later(
-    calls: tuple[Pending[Any], ...], ask: Callable[[bytes, bool], Awaitable[bytes]], answer: bytes | None = None
-) -> list[Any]:
+async def perform_later(calls: tuple[Pending[Any], ...], ask: Callable[[bytes, bool], Awaitable[bytes]]) -> list[Any]:
     """Asynchronous version of `perform`."""
-    if answer is None:
-        answer = await ask(*written(calls))
-    return results_of(calls, await ask(*written(calls, has_types=False)) if refuses_types(calls, answer) else answer)
+    return results_of(calls, await ask(*written(calls)))
 
 
 def call(
@@ -428,20 +390,16 @@ def _remote(stub: Stub) -> Callable[..., Any]:
     method = stub.method
 
     async def ask_later(self: Any, /, *arguments: Any, **named: Any) -> Any:
-        opened, encoded, answer = self.__dict__[_OPENED], stub.write_arguments(arguments, named), None
-        if not _without_types:
-            answer = await opened.cluster.ask_later(stub.operation(opened.name, encoded), method.only_reads)
-            if (result := stub.read_result(answer)) is not UNHANDLED:
-                return result
-        return (await perform_later((Pending(opened, method, encoded),), opened.cluster.ask_later, answer))[0]
+        opened, encoded = self.__dict__[_OPENED], stub.write_arguments(arguments, named)
+        answer = await opened.cluster.ask_later(stub.operation(opened.name, encoded), method.only_reads)
+        result = stub.read_result(answer)
+        return results_of((Pending(opened, method, encoded),), answer)[0] if result is UNHANDLED else result
 
     def ask(self: Any, /, *arguments: Any, **named: Any) -> Any:
-        opened, encoded, answer = self.__dict__[_OPENED], stub.write_arguments(arguments, named), None
-        if not _without_types:
-            answer = opened.cluster.ask(stub.operation(opened.name, encoded), method.only_reads)
-            if (result := stub.read_result(answer)) is not UNHANDLED:
-                return result
-        return perform((Pending(opened, method, encoded),), opened.cluster.ask, answer)[0]
+        opened, encoded = self.__dict__[_OPENED], stub.write_arguments(arguments, named)
+        answer = opened.cluster.ask(stub.operation(opened.name, encoded), method.only_reads)
+        result = stub.read_result(answer)
+        return results_of((Pending(opened, method, encoded),), answer)[0] if result is UNHANDLED else result
 
     remote: Any = ask_later if method.is_async else ask
     if (in_client := getattr(method.function, IN_CLIENT, None)) is not None:

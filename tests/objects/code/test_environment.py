@@ -8,6 +8,7 @@ import pytest
 
 import quorate
 from quorate.objects.code.environment import environment
+from support.objects.old_client import fall_back_to_untyped
 
 HOUR = "__import__('time').localtime(0).tm_hour"
 
@@ -30,7 +31,8 @@ def test_a_new_cluster_runs_in_utc_and_utf_8(bank_of):
 
 
 @pytest.mark.parametrize("state_format", [2, 3])
-def test_an_older_cluster_changes_with_its_next_version(bank_of, state_format):
+def test_an_older_cluster_changes_with_its_next_version(bank_of, state_format, monkeypatch):
+    fall_back_to_untyped(monkeypatch)
     bank = bank_of("n: int = 0")
     bank.state_format = state_format
     bank["a"].do("self.n = 1")

@@ -18,7 +18,6 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from quorate import features
 from quorate.client.aio import AsyncClient
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, RequestFailed
@@ -211,9 +210,8 @@ class ClassCallers(BaseWorkload):
         floor, incarnation, invoked = await self._token_floor(client), client.configuration.incarnation, now()
         expected.doubtful = operation
         expected.sent.append(_Sent(operation, floor, invoked))
-        has_keys = client.configuration.state_format >= features.IDEMPOTENCY_KEYS
         sent = operation
-        if has_keys and self._random.random() < _KEYED_SHARE:
+        if self._random.random() < _KEYED_SHARE:
             sent = with_key(operation, f"{expected.name} {expected.calls}", KEEP_SECONDS_MAX)
             await self._ask(caller, caller, sent)
             expected.is_foreseeable &= client.configuration.incarnation == incarnation  # either floor may apply

@@ -95,13 +95,6 @@ def examine_files(sources: Mapping[str, str | bytes]) -> list[Finding]:
     return sorted(found, key=lambda finding: (finding.file, finding))
 
 
-def needs_agreed_values(sources: Mapping[str, str | bytes]) -> list[Finding]:
-    """Return the uses of clocks and `random` that are deterministic only with agreed values."""
-    classes = replicated_classes(sources)
-    found = {one for module, cls in classes for one in _examine_class(module, cls, set(), has_agreed_values=False)}
-    return sorted(found.difference(examine_files(sources)), key=lambda finding: (finding.file, finding))
-
-
 def replicated_classes(sources: Mapping[str, str | bytes]) -> list[tuple[Outline, ast.ClassDef]]:
     """The replicated classes that these files declare, each with its file."""
     modules: dict[str, Outline] = {}
@@ -118,9 +111,7 @@ def listed_fields(sources: Mapping[str, str | bytes], name: str) -> set[str]:
     return listed
 
 
-def _examine_class(
-    module: Outline, cls: ast.ClassDef, listed: set[str], *, has_agreed_values: bool = True
-) -> Iterator[Finding]:
+def _examine_class(module: Outline, cls: ast.ClassDef, listed: set[str]) -> Iterator[Finding]:
     """Yield the findings in a class's methods and the functions they call. Set fields that are iterated are added to
     *listed*."""
     fields: dict[str, str] = {}
@@ -139,7 +130,7 @@ def _examine_class(
     assignments = (node for _, known in module.lineage(cls) for node in known.body if isinstance(node, ast.Assign))
     fields = {ast.unparse(target): "" for node in assignments for target in node.targets} | fields
     decorators = (home.name_of(one) for home, known in module.lineage(cls) for one in known.decorator_list)
-    is_local = "quorate.local_values" in decorators or not has_agreed_values
+    is_local = "quorate.local_values" in decorators
     unagreed = {one for one in titles if is_local or one.name.removeprefix("upgrade_") in fields.keys() - {one.name}}
     while waiting:
         home, function = waiting.pop()

@@ -1,0 +1,71 @@
+"""Raises the format of a running cluster's replicated state."""
+
+from __future__ import annotations
+
+import asyncio
+
+from quorate import features
+from quorate.admin.standing import ClusterStatus, in_time, standing_of
+from quorate.admin.ui import UI, NotConfirmed
+from quorate.admin.versions import needs_approvals
+from quorate.client.aio import AsyncClient
+from quorate.errors import RequestFailed, RequestTimeout
+from quorate.messages.access import STATE_FORMAT
+from quorate.monitor.diagnosis import who_lacks_format
+from quorate.monitor.disks import nearly_full_disks, would_raise_alarm
+from quorate.monitor.survey import ask_all
+
+
+async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | None:
+    """Switch to the newest state format. Return the sequence number of the switch, or None if it is already in use."""
+    standing = ClusterStatus(client.configuration, await ask_all(client, timeout))
+    report = standing.report
+    if report.state_format == STATE_FORMAT:
+        return None
+    lacking = list(who_lacks_format(report.replicas, STATE_FORMAT))
+    if would_raise_alarm(report.replicas):
+        lacking += ["the new format would refuse writes", *nearly_full_disks(report.replicas)]
+    if lacking:
+        raise RequestFailed(f"nothing was changed: {'; '.join(lacking)}")
+    if shut_out := standing.shut_out_by_upgrade:
+        for line in shut_out:
+            ui.warn(line)
+        ui.confirm("Shut them out?")
+    try:
+        async with asyncio.timeout(timeout):
+            return await client.access.raise_state_format(STATE_FORMAT)
+    except TimeoutError:
+        raise RequestTimeout(
+            f"no quorum of replicas answered within {timeout:g} seconds; repeating the command "
+            "does no harm, and tells whether the format was raised"
+        ) from None
+
+
+class _Unattended(UI):
+    """Refuses whatever needs a yes, with the warnings that led to the question."""
+
+    def __init__(self) -> None:
+        self._warnings: list[str] = []
+
+    def warn(self, line: str) -> None:
+        self._warnings.append(line)
+
+    def confirm(self, question: str) -> bool:
+        raise NotConfirmed("; ".join(self._warnings))
+
+
+async def raise_old_format(client: AsyncClient, timeout: float) -> bool:
+    """Raise a format that is too old to serve, and return whether it was. Raises QuorateError, and proposes nothing, if
+    that needs a yes or an approval."""
+    # The first question is ordered, so the replicas have executed an earlier upgrade when they report their format.
+    is_shared = await in_time(needs_approvals(client), timeout)
+    if not is_too_old(await standing_of(client, timeout)):
+        return False
+    if is_shared:
+        raise NotConfirmed("that needs the approval of several administrators")
+    return await raise_format(client, timeout, _Unattended()) is not None
+
+
+def is_too_old(standing: ClusterStatus) -> bool:
+    """Whether the replicas report a state format that clients refuse."""
+    return (standing.report.state_format or STATE_FORMAT) < features.SERVED_TO_CLIENTS
