@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner, Result
-from msgspec.structs import replace
 
 from quorate.address import Address
 from quorate.cli.gateway import _limits, check_exposure, follow_passwords, other_users, read_password
@@ -36,10 +35,8 @@ def test_the_help_shows_an_example() -> None:
     assert "quorate gateway redis quorate-data/client --listen" in result.output
 
 
-@pytest.mark.parametrize("state_format", [1, 2, 3])
-def test_large_values_work_before_the_cluster_has_answered(cluster_folder: ClusterFolder, state_format: int) -> None:
-    scan = _limits(replace(cluster_folder.configuration, state_format=state_format), 1.0).scan
-    assert scan.are_pieces_known == (scan.argument_bytes == 64 << 20) == (state_format > 1)
+def test_large_values_work_before_the_cluster_has_answered(cluster_folder: ClusterFolder) -> None:
+    assert _limits(cluster_folder.configuration, 1.0).scan.argument_bytes == 64 << 20
 
 
 def test_a_taken_address_names_the_option(cluster_folder: ClusterFolder) -> None:

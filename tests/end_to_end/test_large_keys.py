@@ -46,9 +46,6 @@ def test_large_keys_of_format_2(start_cluster, helpers, tmp_path):
     with cluster.redis() as client:
         fill(client)
         change(client, range(20))
-        before = dumps(client)
-        assert "the state has format 7" in quorate(helpers, "upgrade", folder)
-        assert dumps(client) == before
         change(client, range(20, 60))
         cluster.kill_replica(cluster.status()["view"] % 4)
         change(client, range(60, 150))

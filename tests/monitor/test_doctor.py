@@ -56,12 +56,6 @@ def test_a_healthy_cluster_leaves_only_its_backup_unknown(cluster_folder: Cluste
     assert exit_code(checks) == 0
 
 
-def test_replicas_that_keep_no_evidence_clear_nobody(cluster_folder):
-    old = {"state_format": 3, "newest_state_format": 3}
-    checks = examine(evidence_of(cluster_folder, [one | old for one in answers_of(4)]))
-    assert {check.name for check in checks if check.answer == "unknown"} == {"restore", "evidence", "answers"}
-
-
 @pytest.mark.parametrize(
     ("change", "code", "questions", "words"),
     [
@@ -166,6 +160,7 @@ def test_the_folders_of_a_cluster_that_is_down_are_read_and_not_changed(tmp_path
 def test_a_bundle_has_no_values_and_no_keys(cluster_folder: ClusterFolder, tmp_path: Path) -> None:
     answers = [*answers_of(4)[:3], SILENT]
     answers[1] |= {"service_trouble": "KeyError: 'secret'", "compiled_parts": "the process crashed: secret"}
+    answers[1]["codes"] = {"the process crashed: secret": "native_crashed"}
     fields = {"replica": 1, "operation": 'SET "secret" view=secret', "peer": "client secret", "total": 3}
     own = logging.makeLogRecord({"msg": "service-raised", "levelname": "ERROR", "fields": fields})
     of_the_service = logging.makeLogRecord({"msg": "secret", "levelname": "INFO"})
@@ -187,6 +182,7 @@ def test_what_is_refused_at_each_change_of_keys_accuses_nobody(cluster_folder, p
     answers = answers_of(4)
     for answer in answers[:2]:
         answer["refused"] = [{"peer": "replica 3", "reason": reason, "count": 1000}]
+        answer["codes"] = {"Commit is not authentic": "wrong_session_key"}
     for answer in answers:
         answer["settings"] = {period: 5000} if period else {}
     is_accused = "faulty or compromised" in str(denied(cluster_folder, answers))

@@ -17,7 +17,6 @@ from typing import Final, NamedTuple, cast
 import click
 import uvloop
 
-from quorate import features
 from quorate.address import Address, is_loopback
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.monitors import load_requester
@@ -42,11 +41,10 @@ from quorate.errors import ConfigurationError, RequestFailed
 from quorate.folders.folder import CLIENT_FOLDER, CLUSTER_FILE
 from quorate.local.addresses import LOOPBACK
 from quorate.monitor.service_manager import notify
-from quorate.redis.engine.catalogue import SINCE_7_4
 from quorate.redis.engine.limits import LONGEST_STRING_BY_DEFAULT, limits_for
 from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
 from quorate.redis.engine.settings import LONGEST
-from quorate.redis.gateway import ClusterFacts, GatewayLimits, RespServer, ScanLimits, User, replies, serve_redis
+from quorate.redis.gateway import ClusterFacts, GatewayLimits, RespServer, ScanLimits, User, serve_redis
 from quorate.redis.gateway.limits import SHORT_COMMAND_BYTES
 from quorate.redis.gateway.scanner import split_arguments
 from quorate.redis.gateway.users import DEFAULT, Users
@@ -267,9 +265,7 @@ def _limits(configuration: ClusterConfiguration, timeout: float) -> GatewayLimit
     settings = configuration.settings
     longest_argument = limits_for(settings.request_bytes_max, settings.reply_bytes_max).longest_argument
     scan = ScanLimits(max(settings.request_bytes_max, SHORT_COMMAND_BYTES), longest_argument)
-    # clients may connect before the cluster's setting is known
-    if configuration.state_format >= features.CONFIGURABLE_STRING_LIMIT:
-        scan.allow(LONGEST_STRING_BY_DEFAULT)
+    scan.allow(LONGEST_STRING_BY_DEFAULT)  # clients may connect before the cluster's setting is known
     return GatewayLimits(answer_seconds=timeout, scan=scan, message_bytes=largest_operation(configuration))
 
 
@@ -362,14 +358,12 @@ async def follow_password(
 
 
 async def _follow_state(client: AsyncClient, server: RespServer, is_known: asyncio.Event) -> None:
-    """Keep the server in step with the cluster's proto-max-bulk-len and state format. They are read again when the
-    cluster reports a change, and after each CONFIG SET through this gateway. Polling would count as activity, and get
-    heavy clients throttled.
+    """Keep the server in step with the cluster's proto-max-bulk-len. It is read again when the cluster reports a
+    change, and after each CONFIG SET through this gateway. Polling would count as activity, and get heavy clients
+    throttled.
     """
     limits, was_set = server.limits.scan, server.settings.was_set
-    commands = [b"CONFIG", b"GET", LONGEST], [b"COMMAND", b"INFO", min(SINCE_7_4)]
-    question = encode_operation(Pipeline(0, 2, b"".join(map(encode_command, commands))))
-    before_pieces = encode_command([LONGEST, b"%d" % limits.argument_bytes])
+    question = encode_operation(Pipeline(0, 2, encode_command([b"CONFIG", b"GET", LONGEST])))
     while True:
         was_set.clear()
         try:
@@ -378,10 +372,7 @@ async def _follow_state(client: AsyncClient, server: RespServer, is_known: async
             change = asyncio.sleep(1.0)
         else:
             if answer.startswith(b"*2\r\n"):
-                setting = answer[: replies.end_of_reply(answer, 0)]
-                if limits.are_pieces_known or setting != before_pieces:
-                    limits.allow(int(split_arguments(setting)[1]))
-                server.follow_format(answer[len(setting) :] != replies.array([replies.null(2)]))
+                limits.allow(int(split_arguments(answer)[1]))
             is_known.set()
             change = client.until_changed(question, answer)
         waits = asyncio.create_task(change), asyncio.create_task(was_set.wait())

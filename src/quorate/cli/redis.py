@@ -31,7 +31,7 @@ from quorate.redis.migration.comparing import Comparison, compare_all
 from quorate.redis.migration.fetching import CannotKeep, ignore, libraries_of
 from quorate.redis.migration.file import write_file
 from quorate.redis.migration.omissions import Omissions
-from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, refuse_old_format, sizes, why_partial
+from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, sizes, why_partial
 from quorate.redis.migration.reading import Reading, read_all
 from quorate.redis.migration.server import SCHEMES, ServerPlace, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
@@ -284,7 +284,6 @@ async def _copy(directory: Path, copy: Copy, tracker: CopyProgress) -> Compariso
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(connect(directory, CONNECT_SECONDS))
         cluster = ClusterPlace(client, largest_operation(client.configuration))
-        await refuse_old_format(cluster)
         return await copy(stack, cluster, tracker)
 
 

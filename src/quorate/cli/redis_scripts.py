@@ -10,10 +10,8 @@ from typing import Any
 import click
 import msgspec
 
-from quorate import features
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
-from quorate.admin.standing import SURVEY_SECONDS, standing_of
 from quorate.cli.client import KEY_DIGITS, find_client
 from quorate.cli.common.directory import (
     ClusterCommand,
@@ -22,7 +20,7 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.errors import ConfigurationError, MalformedMessage, QuorateError, RequestTimeout
+from quorate.errors import ConfigurationError, RequestTimeout
 from quorate.messages.access import Grant
 from quorate.redis.engine.script_access import EraseAccess, ScriptAccess, decode_denied
 
@@ -113,11 +111,5 @@ async def _change(
         rows = await client.access.rows()
         changes = [kind(find_client(rows, name).grant.public_key, name in deny) for name in (*deny, *allow)]
         for change in changes or [kind(None, False)]:
-            try:
-                denied = decode_denied(await client.invoke(msgspec.msgpack.encode(change)))
-            except MalformedMessage as error:
-                state_format = (await standing_of(client, SURVEY_SECONDS)).report.state_format
-                is_old = state_format is not None and state_format < features.SCRIPT_PERMISSIONS
-                reason = "this needs format 3 of the replicated state: run `quorate upgrade`" if is_old else str(error)
-                raise QuorateError(reason) from None
+            denied = decode_denied(await client.invoke(msgspec.msgpack.encode(change)))
     return sorted((row.grant for row in rows if not row.revoked_at), key=lambda grant: grant.name), denied

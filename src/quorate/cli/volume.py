@@ -192,13 +192,12 @@ def quota(
     Exit codes: 0 done; 1 it was refused, or the request timed out; 2 an argument is wrong.
     """
     bytes_max, files_max = (limit if isinstance(limit, int) else None for limit in (size, files))
-    with _needing_format_4("give both --size and --files, or run `quorate upgrade`"):
-        if size is not None and files is not None:
-            _run_in(cluster, name, op.SetQuota(op.FOUND, uid, bytes_max, files_max))
-        elif size is not None:
-            _run_in(cluster, name, op.SetQuotaLimit(op.FOUND, uid, "bytes_max", bytes_max))
-        elif files is not None:
-            _run_in(cluster, name, op.SetQuotaLimit(op.FOUND, uid, "files_max", files_max))
+    if size is not None and files is not None:
+        _run_in(cluster, name, op.SetQuota(op.FOUND, uid, bytes_max, files_max))
+    elif size is not None:
+        _run_in(cluster, name, op.SetQuotaLimit(op.FOUND, uid, "bytes_max", bytes_max))
+    elif files is not None:
+        _run_in(cluster, name, op.SetQuotaLimit(op.FOUND, uid, "files_max", files_max))
     _report(name, _space(cluster, name, uid), as_json, uid=uid)
 
 
@@ -242,7 +241,7 @@ def remove(cluster: Connection, name: str, yes: bool, as_json: bool) -> None:
 def delegations(cluster: Connection, name: str, is_enabled: bool | None, as_json: bool) -> None:
     """Show or set whether mounts may cache a volume. They do so only while nobody else writes to it.
 
-    Delegations are on for new volumes. Turn them off where clients of Quorate 0.3 write.
+    Delegations are on for new volumes.
 
     \b
     Example:  quorate volume delegations quorate-data default --on
@@ -250,8 +249,7 @@ def delegations(cluster: Connection, name: str, is_enabled: bool | None, as_json
     Exit codes: 0 done; 1 it was refused, or the request timed out; 2 an argument is wrong.
     """
     operation = op.GetDelegations(op.FOUND) if is_enabled is None else op.SetDelegations(op.FOUND, is_enabled)
-    with _needing_format_4():
-        state = _run_in(cluster, name, operation)
+    state = _run_in(cluster, name, operation)
     leases = [holder.lease for holder in state.holders]
     until = iso_time(state.paused_until // 1000) if state.is_enabled and state.paused_until > time.time_ns() else None
     if as_json:
@@ -259,7 +257,7 @@ def delegations(cluster: Connection, name: str, is_enabled: bool | None, as_json
         return
     say(f"delegations of {name} are {'on' if state.is_enabled else 'off'}: {counted(len(leases), 'holder')}")
     if until:
-        say(f"they are paused until {until}, after a recall or a change by a client of 0.3; --on ends the pause")
+        say(f"they are paused until {until}, after a recall; --on ends the pause")
 
 
 @volume.command(cls=ClusterCommand)
@@ -307,8 +305,7 @@ def _space(cluster: Connection, name: str, uid: int | None = None) -> Space:
 
 
 def _leases(cluster: Connection) -> list[LeaseHolder]:
-    with _needing_format_4():
-        return cluster.run(op.ListLeases()).leases
+    return cluster.run(op.ListLeases()).leases
 
 
 def _delegated_volumes(cluster: Connection) -> dict[int, list[str]]:
@@ -319,16 +316,6 @@ def _delegated_volumes(cluster: Connection) -> dict[int, list[str]]:
             for holder in _run_in(cluster, name, op.GetDelegations(op.FOUND)).holders:
                 volumes.setdefault(holder.lease, []).append(name)
     return volumes
-
-
-@contextmanager
-def _needing_format_4(remedy: str = "run `quorate upgrade`") -> Iterator[None]:
-    try:
-        yield
-    except OSError as error:
-        if error.errno == errno.EINVAL:
-            raise RequestFailed(f"this command needs state format 4: {remedy}") from None
-        raise
 
 
 def _claims(cluster: Connection, lease: LeaseHolder) -> Iterator[Claim]:

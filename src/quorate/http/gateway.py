@@ -151,7 +151,7 @@ class Gateway:
     async def _describe(self) -> Any:
         answer = decode_answer(await self._client.query(_DESCRIBE, self._timeout))
         if not isinstance(answer, Returned):
-            raise problems.outdated_cluster()
+            raise problems.of_answer(answer)
         return codec.read(answer.values[0], NO_CLASSES)
 
     async def _with_receipt(self, operation: bytes) -> dict[str, Any]:

@@ -46,7 +46,7 @@ def document(described: dict[str, Any], title: str, root: str, *, has_token: boo
     if not described["methods"]:
         kinds = {kind.name: kind for kind in kinds_in(vars(batteries)).values()}
         described = describe_methods(kinds, Schemas(hides_excluded=False))
-    schemas = _without_positions(described["components"])
+    schemas = dict(described["components"])
     problem = {MEDIA_TYPE: {"schema": add_component(schemas, "Problem", lambda _: _PROBLEM)}}
     paths = {f"/{one['class']}/{{object-name}}/{one['name']}": _path(one, schemas) for one in described["methods"]}
     return {
@@ -66,7 +66,7 @@ def document(described: dict[str, Any], title: str, root: str, *, has_token: boo
 def _path(method: dict[str, Any], schemas: dict[str, Schema]) -> dict[str, Any]:
     parameters, required = method["parameters"], method["required"]
     title = method["class"] + method["name"].title().replace("_", "")
-    members = {"result": _without_positions(method["result"]), "receipt": _RECEIPT}
+    members = {"result": method["result"], "receipt": _RECEIPT}
     result = add_component(schemas, f"{title}Response", lambda _: object_schema(members, ["result"], is_open=True))
     headers = [
         {"name": name, "in": "header", "schema": _TEXT | {"pattern": f"^({form})$"}}
@@ -77,22 +77,13 @@ def _path(method: dict[str, Any], schemas: dict[str, Schema]) -> dict[str, Any]:
         arguments = add_component(schemas, f"{title}Request", lambda _: object_schema(parameters, required))
         path["post"]["requestBody"] = {"required": bool(required), "content": _json(arguments)}
     if method["only_reads"]:
-        query = [{"name": name, "in": "query", **one} for name, one in _query(method).items()]
+        query = [{"name": name, "in": "query", **one} for name, one in method["query"].items()]
         response = {
             "description": f"{_RETURNED}. With `Accept: {EVENTS}`, this is the data of an event after each change",
             "content": _json(result) | {EVENTS: {"schema": result}},
         }
         path["get"] = _operation(method, "get", query, response)
     return path
-
-
-def _query(method: dict[str, Any]) -> dict[str, Any]:
-    """Replicas in state format 5 describe no query, and read each parameter as JSON."""
-    return method.get("query") or {
-        name: {"required": name in method["required"]}
-        | ({"schema": schema} if schema.get("type", "array") != "array" else {"content": _json(schema)})
-        for name, schema in method["parameters"].items()
-    }
 
 
 def _operation(method: dict[str, Any], verb: str, parameters: list[Any], response: Any) -> dict[str, Any]:
@@ -103,18 +94,6 @@ def _operation(method: dict[str, Any], verb: str, parameters: list[Any], respons
         "parameters": [_NAME, *parameters],
         "responses": {"200": response, "default": {"$ref": "#/components/responses/Problem"}},
     }
-
-
-def _without_positions(schema: Any) -> Any:
-    """Describe each tuple of state format 5 by the union of its items. Some tools reject `prefixItems`."""
-    if type(schema) is list:
-        return list(map(_without_positions, schema))
-    if type(schema) is not dict:
-        return schema
-    schema = {word: _without_positions(value) for word, value in schema.items()}
-    if schema.get("type") == "array" and (items := schema.pop("prefixItems", None)):
-        schema["items"] = {"anyOf": items}
-    return schema
 
 
 def _json(schema: Schema) -> dict[str, Any]:

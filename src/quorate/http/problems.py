@@ -53,15 +53,10 @@ class Problem(Exception):
         self.body = {"type": f"urn:quorate:{code}", "title": title, "status": self.status, "detail": detail, **members}
 
 
-def outdated_cluster() -> Problem:
-    """The problem of replicas that know no JSON calls."""
-    return Problem("unavailable", "the HTTP gateway needs state format 5: run `quorate upgrade`")
-
-
 def of_answer(answer: Raised | RaisedWithFrames, **members: Any) -> Problem:
     """Classify an exception from the replicas by where it was raised, since a method may raise any class."""
     if isinstance(answer, Raised):
-        return outdated_cluster()
+        return Problem("unavailable", f"the replicas could not read the call: {answer.kind}")
     error = describe_error(answer)
     is_of_service = not answer.frames and error["type"] in _OF_SERVICE  # a migration's exception has frames
     code = _BY_ORIGIN.get(error["origin"], _OF_SERVICE[error["type"]] if is_of_service else "method-raised")

@@ -2,7 +2,6 @@
 
 import asyncio
 import errno
-from functools import partial
 from itertools import permutations
 
 import pytest
@@ -70,13 +69,6 @@ def test_writes_that_arrive_in_order_are_sent_once():
 def test_writes_that_overlap_are_sent_one_at_a_time():
     asyncio.run(write(client := Reordering(turns=(9, 6, 3, 0)), stride=0))
     assert (client.versions, client.most_in_flight) == (PARTS, 1)
-
-
-def test_format_3_gets_one_write_at_a_time():
-    client = Reordering()
-    client.machine.context = partial(client.machine.context, state_format=3)
-    assert asyncio.run(write(client, times=2)) == 0
-    assert (client.versions.count(WHOLE), client.most_in_flight) == (2, 1)
 
 
 @pytest.mark.parametrize("failing", PARTS, ids=range(RUN_BATCHES))

@@ -9,12 +9,11 @@ from random import Random
 import pytest
 
 from quorate.redis.engine import Pipeline, Transaction, encode_operation
-from quorate.redis.engine.catalogue import SINCE_7_4
 from quorate.redis.engine.operation import Waiting
 from support.redis.listening import Follower, Listener
 from support.redis.random_commands import NEWER_TEMPLATES, random_command
 from support.redis.replies import check_reply, parsed_reply
-from support.redis.subjects import Subject, command
+from support.redis.subjects import SINCE_7_4, Subject, command
 from support.samples import short_and_long
 
 REWORDED = re.compile(rb"(?<=Unbalanced ).*|, IFNE, IFDEQ, or IFDNE")

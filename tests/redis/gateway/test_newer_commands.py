@@ -3,31 +3,10 @@
 from __future__ import annotations
 
 import pytest
-import redis
 
-from quorate.redis.engine.catalogue import SINCE_7_4
 from quorate.redis.gateway import ClusterFacts
-from quorate.redis.gateway.express import PLAIN_ANSWERS
 from support.redis.replies import parsed_reply
-from support.redis.subjects import command
-
-
-def test_before_the_upgrade_a_new_command_says_what_to_do(start_gateway):
-    with start_gateway() as gateway, redis.Redis(port=gateway.port, single_connection_client=True) as client:
-        for has_7_4 in (False, True, False):
-            for _ in range(2 * PLAIN_ANSWERS):  # the native fast path takes over
-                client.set("lock", "mine")
-            gateway.call(lambda has_7_4=has_7_4: gateway.server.follow_format(has_7_4))
-            if has_7_4:
-                assert client.execute_command("DELIFEQ", "lock", "mine") == 1
-                continue
-            for name in SINCE_7_4 - {b"delifeq"}:
-                with pytest.raises(redis.ResponseError, match="quorate upgrade"):
-                    client.execute_command(name, "lock", *["1"] * 4)
-            for is_transaction in (False, True):
-                pipeline = client.pipeline(is_transaction).set("other", "x" * 600).execute_command("DELIFEQ", "lock", 1)
-                with pytest.raises(redis.ResponseError, match="quorate upgrade"):
-                    pipeline.execute()
+from support.redis.subjects import SINCE_7_4, command
 
 
 @pytest.mark.parametrize(("durability", "expected"), [("sync", [1, 2]), ("async", [0, 0]), ("memory", [0, 0])])

@@ -5,7 +5,7 @@ import pytest
 from quorate.gateways.weight import Weight
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway.forms import SPECIAL_NAMES
-from quorate.redis.gateway.limits import GatewayLimits, ScanLimits
+from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.pipelines import LONG_PIPELINE_BYTES_MAX, long_pipeline_bytes, take_pipeline
 from quorate.redis.gateway.scanner import Scanner
 
@@ -21,12 +21,9 @@ def test_bytes_commands_and_scripts_are_bounded(name, size, counts):
     assert (count in counts, rest) == (True, 0)
 
 
-@pytest.mark.parametrize(
-    ("received", "are_pieces_known", "kibibytes"),
-    [(100, True, 256), (7 << 15, True, 64), (1 << 24, True, 32), (1, False, 32)],
-)
-def test_large_replies_keep_a_pipeline_short(received, are_pieces_known, kibibytes):
+@pytest.mark.parametrize(("received", "kibibytes"), [(100, 256), (7 << 15, 64), (1 << 24, 32)])
+def test_large_replies_keep_a_pipeline_short(received, kibibytes):
     weight = Weight()
     weight.note(1 << 15, received)
-    limits = GatewayLimits(scan=ScanLimits(are_pieces_known=are_pieces_known))
+    limits = GatewayLimits()
     assert long_pipeline_bytes(weight, limits) == kibibytes << 10

@@ -191,7 +191,7 @@ def test_a_large_command_behind_an_outstanding_one_is_read_to_its_end() -> None:
         answer.set_result(b"+OK\r\n")
         assert await reader.readexactly(10) == b"+OK\r\n+OK\r\n"
 
-    run(scenario)
+    run(scenario, GatewayLimits(drain_seconds=0.2, message_bytes=4 * BUFFERED_BYTES_MAX))
 
 
 def test_a_client_that_does_not_read_gets_no_more_operations() -> None:

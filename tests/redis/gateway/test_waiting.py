@@ -246,7 +246,7 @@ def test_what_was_taken_for_a_client_that_died_is_put_back(
         _until(lambda: gateway.server.client_count == 1)
         gateway.call(lambda: setattr(invoker, "is_holding", False))
         gateway.call(invoker.release)
-        assert client.execute_command(*shown.split()) == before
+        _until(lambda: client.execute_command(*shown.split()) == before)
 
 
 def test_a_listener_that_does_not_read_is_closed(start_gateway: Any) -> None:

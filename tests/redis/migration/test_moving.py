@@ -17,7 +17,7 @@ from quorate.redis.engine import RedisService
 from quorate.redis.engine.limits import Limits
 from quorate.redis.migration.comparing import Comparison, compare_all
 from quorate.redis.migration.file import write_file
-from quorate.redis.migration.place import ClusterPlace, MovingFailed, refuse_old_format, sizes
+from quorate.redis.migration.place import ClusterPlace, MovingFailed, sizes
 from quorate.redis.migration.reading import Reading
 from quorate.redis.migration.server import PASSWORD_VARIABLE, ServerPlace, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
@@ -129,29 +129,16 @@ def test_a_server_that_refuses_is_named(oracle: Any, redis_port: int, monkeypatc
             parse_url(url)
 
 
-def test_a_cluster_with_an_old_state_is_refused(subject: Any) -> None:
-    class OldService(Service):
-        def submit(self, *arguments: Any, **options: Any) -> asyncio.Future[bytes]:
-            context = subject.context()._replace(state_format=1)
-            result = asyncio.get_running_loop().create_future()
-            result.set_result(subject.service.execute(arguments[0], context))
-            return result
-
-    with pytest.raises(ConfigurationError, match="quorate upgrade"):
-        asyncio.run(refuse_old_format(ClusterPlace(OldService(subject))))
-
-
-@pytest.mark.parametrize("state_format", [2, 3])
-def test_counters_count_alike_there_and_back(oracle: Any, redis_port: int, new_subject: Any, state_format: int) -> None:
+def test_counters_count_alike_there_and_back(oracle: Any, redis_port: int, new_subject: Any) -> None:
     """Redis keeps small ones sparse, and remembers what it has counted."""
-    subject, counts = new_subject(state_format=state_format), (0, 3, 70, 900, 5000)
+    subject, counts = new_subject(), (0, 3, 70, 900, 5000)
 
     async def scenario() -> None:
         cluster = ClusterPlace(Service(subject))
         async with server(redis_port) as place:
             assert (await move(place, cluster)).is_equal
             assert [subject.ask("PFCOUNT", key) for key in counts] == before
-            assert (subject.ask("GET", 3) == oracle.ask("GET", 3)) is (state_format == 3)
+            assert subject.ask("GET", 3) == oracle.ask("GET", 3)
             for key in counts:
                 assert subject.ask("PFADD", key, *range(-99, 0)) == oracle.ask("PFADD", key, *range(-99, 0))
             after = [oracle.ask("PFCOUNT", key) for key in counts]
@@ -248,14 +235,13 @@ def test_data_move_between_newer_servers_and_the_cluster(name, is_from_file, sub
     asyncio.run(scenario())
 
 
-def test_fields_that_expire_are_named_if_the_target_is_too_old(oracle, redis_port, subject, new_subject):
+def test_fields_that_expire_are_named_if_the_target_is_too_old(oracle, redis_port, subject):
     async def scenario() -> None:
-        cluster, old = ClusterPlace(Service(subject)), ClusterPlace(Service(new_subject(state_format=5)))
+        cluster = ClusterPlace(Service(subject))
         async with server(redis_port) as place:
-            for target, remedy in ((old, "quorate upgrade"), (place, "Redis 7.4")):
-                with pytest.raises(MovingFailed, match=f"cannot keep the key 'h' .* fields that expire, .*{remedy}"):
-                    await move(cluster, target)
-                assert (await move(cluster, target, skipped := [])).keys == len(skipped) == 1
+            with pytest.raises(MovingFailed, match=r"cannot keep the key 'h' .* fields that expire, .*Redis 7\.4"):
+                await move(cluster, place)
+            assert (await move(cluster, place, skipped := [])).keys == len(skipped) == 1
 
     subject.ask("HSET", "plain", "f", 1)
     subject.ask("HSETEX", "h", "PXAT", IN_2050, "FIELDS", 1, "f", 1)

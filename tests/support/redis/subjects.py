@@ -6,12 +6,16 @@ import socket
 
 import hiredis
 
+from quorate import features
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
 from quorate.redis.engine import Pipeline, RedisService, encode_operation
+from quorate.redis.engine.catalogue import COMMANDS
 from quorate.services.conformance import leaves_of
 
 AGREED_TIME = 1_700_000_000_000_000
+
+SINCE_7_4 = frozenset(name.encode() for name, row in COMMANDS.items() if row.state_format == features.REDIS_7_4)
 
 
 def command(*arguments: object) -> bytes:

@@ -221,7 +221,7 @@ class Lease:
 
     async def wait(self, inode: int, lock: op.LockRange, *, is_waiting: bool) -> None:
         """Join or stay in the wait queue for a lock, or leave it if not *is_waiting*."""
-        with suppress(OSError):  # queueing is optional, and unavailable before state format 4
+        with suppress(OSError):  # queueing is optional
             await self.change(op.WaitForLock(inode, lock, is_waiting), Author(MOUNT, self.epoch))
 
     async def blocker(self, inode: int, lock: op.LockRange) -> HeldLock | None:

@@ -21,7 +21,6 @@ from quorate.files.fuse.pages import CachedPages
 from quorate.files.fuse.reading import STREAMS_MAX, Cache, Extents
 from quorate.files.fuse.second_tries import StaleRetries
 from quorate.files.fuse.special_files import SpecialFiles
-from quorate.files.fuse.wire import SECOND
 from quorate.files.fuse.write_calls import WriteCalls
 from quorate.files.protocol.operations import CheckSize, Opened, Operation, Reach, Write
 from quorate.files.protocol.results import Attributes
@@ -31,8 +30,6 @@ GATHERED_BYTES_MAX: Final = 32 << 20
 """Limit on buffered bytes across all files. Above it, each write waits for the cluster."""
 _KEPT_SECONDS: Final = 5.0
 """How long a file stays held after a lookup, in case an `open` follows."""
-_SERIAL_TIME: Final = 60 * SECOND
-"""How long writes are sent one at a time after the cluster has refused `CheckSize`, which needs state format 4."""
 
 
 class Snapshot(NamedTuple):
@@ -99,7 +96,6 @@ class OpenFiles:
         self._handles: dict[int, Handle] = {}
         self._files: dict[int, OpenFile] = {}
         self._extents = Extents(streams_max)
-        self._serial_until = 0
         self.unwritten: Final[dict[int, int]] = {}
         """By inode: the number of written bytes that the cluster has not yet acknowledged."""
         self.unwritten_pieces = 0
@@ -271,7 +267,7 @@ class OpenFiles:
 
     async def _send_gathered(self, file: OpenFile) -> None:
         for first, *rest in file.gathered.take():
-            if rest and self._lease.clock.uptime() >= self._serial_until:
+            if rest:
                 left = await asyncio.gather(self._send(file, first), *(self._send_early(file, one) for one in rest))
             else:
                 left = [first, *rest]
@@ -285,8 +281,6 @@ class OpenFiles:
         try:
             await self._lease.change(write, batch.author, [CheckSize(file.inode, batch.pieces[0][0])])
         except OSError as error:
-            if error.errno == errno.EINVAL:
-                self._serial_until = self._lease.clock.uptime() + _SERIAL_TIME
             if error.errno != errno.EIO:  # nothing has changed
                 return batch
             self._keep_failure(file, batch, error)

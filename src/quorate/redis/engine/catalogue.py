@@ -158,5 +158,3 @@ _by_bytes: dict[bytes, Command] = {
     spelling.encode(): command for name, command in COMMANDS.items() for spelling in (name, name.upper())
 }
 _before_7_4 = {name: command for name, command in _by_bytes.items() if command.state_format < features.REDIS_7_4}
-SINCE_7_4 = frozenset(name.lower() for name in _by_bytes.keys() - _before_7_4.keys())
-"""The names of the commands that need state format 6."""

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Final, NamedTuple
 
+from quorate.redis.engine.commands.server import REDIS_VERSION
 from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.engine.operation import DATABASES
 from quorate.redis.gateway import replies
@@ -123,7 +124,7 @@ def changes_user(command: Command) -> bool:
 def _describe_server(session: Session, roster: Roster) -> bytes:
     description = {
         b"server": replies.bulk(b"redis"),
-        b"version": replies.bulk(roster.redis_version.encode()),
+        b"version": replies.bulk(REDIS_VERSION.encode()),
         b"proto": replies.integer(session.protocol),
         b"id": replies.integer(session.number),
         b"mode": replies.bulk(b"standalone"),

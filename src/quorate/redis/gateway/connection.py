@@ -79,9 +79,6 @@ from quorate.redis.gateway.unanswered import as_transaction, resendable
 OUTPUT_BYTES_MAX: Final = 1 << 20
 """Maximum bytes of locally generated replies to buffer before waiting for the client to read them."""
 
-_TOO_OLD: Final = replies.error(
-    b"ERR quorate: the replicated state has an old format, in which this is not possible: run `quorate upgrade`"
-)
 _RULES_CHANGED: Final = replies.error(b"NOPERM the rules of this user have changed since the script was sent")
 
 
@@ -181,8 +178,6 @@ class Connection:
 
     def receive_result(self, result: bytes) -> None:
         """Handle the result of the operation in progress: queue its reply, or set `waits_for` if it must block."""
-        if (self._blocked is not None or self._denied) and replies.code_of(result) is Code.UNKNOWN_OPERATION:
-            result = _TOO_OLD
         if self._blocked is not None and is_nothing(result):
             refusal = self.refusal_by_now()
             if not (self.is_time_up or refusal):
@@ -222,7 +217,7 @@ class Connection:
         if (code := replies.last_code(result)) not in (Code.REPLY_TOO_LARGE, Code.POSTPONED):
             return None
         lacks_room = code is Code.REPLY_TOO_LARGE
-        if (lacks_room and not self._limits.are_pieces_known) or self._finish is not None or self._blocked is not None:
+        if self._finish is not None or self._blocked is not None:
             return None
         gets_more_room = lacks_room and not self.is_generous
         commands, start = split_commands(self._unanswered), 0
@@ -384,7 +379,7 @@ class Connection:
         elif name == b"quit":
             self._reply(replies.OK)
             self.is_closing = True
-        elif refusal := refuse(session, self._roster, self._limits, command):
+        elif refusal := refuse(session, self._roster, command):
             self._reply(refusal)
             if command.raw:
                 self._roster.journal.note_refusal(session, command.raw, refusal)
@@ -456,7 +451,7 @@ class Connection:
         self._unanswered = command.raw
         self._transaction = commands
         self.is_reading = False
-        self.is_generous = self._limits.are_pieces_known and may_have_large_reply(queue)
+        self.is_generous = may_have_large_reply(queue)
         self._finish = partial(finish_transaction, session, self._roster, queue)
         if session.tracking is not None:
             self._roster.remember(session, session.tracking, commands, is_transaction=True)
@@ -547,7 +542,7 @@ class Connection:
 
     def _finish_track(self, tracking: Tracking, result: bytes) -> bytes:
         if result.startswith(b"-"):
-            return self.session.audible(_TOO_OLD)
+            return self.session.audible(result)
         tracking.tracker.add(self.session, tracking, decode_position(result))
         return self.session.audible(replies.OK)
 
@@ -563,7 +558,7 @@ class Connection:
 
     def _finish_subscribe(self, command: Command, result: bytes) -> bytes:
         if result.startswith(b"-"):
-            return self.session.audible(_TOO_OLD)
+            return self.session.audible(result)
         if refusal := self._roster.refusal(self.session, command.arguments()):
             return self.session.audible(refusal)  # the rules have changed meanwhile
         audience = self._roster.audience_of(self.session.user)

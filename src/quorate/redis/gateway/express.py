@@ -82,8 +82,7 @@ def plain_traffic(
     """Create the native socket handler, with the list of commands that it may forward directly."""
     from quorate_native import PlainTraffic
 
-    others = _NOT_PLAIN | limits.too_new
-    names = [(name, name in QUERIES) for name in map(str.encode, COMMANDS) if name not in others]
+    names = [(name, name in QUERIES) for name in map(str.encode, COMMANDS) if name not in _NOT_PLAIN]
     sizes = (limits.command_bytes, limits.argument_bytes, limits.arguments, PIPELINE_BYTES_MAX)
     return PlainTraffic(names, sizes, on_answer, on_remarkable)
 

@@ -39,16 +39,11 @@ class ScanLimits:
     argument_bytes: int = LONGEST_STRING
     """Maximum size of an argument (Redis: proto-max-bulk-len)."""
     arguments: int = 256 * 1024
-    are_pieces_known: bool = False
-    """Whether the cluster supports transferring large operations and replies in pieces."""
-    too_new: frozenset[bytes] = frozenset()
-    """The commands that the cluster's state format lacks. Replicas must call them unknown, so the gateway explains."""
 
     def allow(self, longest_string: int) -> None:
-        """Set the size limits from the cluster's proto-max-bulk-len, and enable chunked transfer (state format 2)."""
+        """Set the size limits from the cluster's proto-max-bulk-len."""
         self.argument_bytes = longest_string
         self.command_bytes = longest_string + AROUND_A_STRING
-        self.are_pieces_known = True
 
     def __post_init__(self) -> None:
         is_too_little = self.command_bytes < SHORT_COMMAND_BYTES or self.arguments < SHORT_ARGUMENTS

@@ -21,9 +21,8 @@ LONG_PIPELINE_COMMANDS: Final = 4096
 
 
 def long_pipeline_bytes(weight: Weight, limits: GatewayLimits) -> int:
-    """Return how many bytes to send at once on long links, so that they and their replies fit one message. Only a
-    cluster that knows pieces lets the gateway make up for replies that do not."""
-    fitting = weight.sent_share_of(limits.message_bytes // 2) if limits.scan.are_pieces_known else 0
+    """Return how many bytes to send at once on long links, so that they and their replies fit one message."""
+    fitting = weight.sent_share_of(limits.message_bytes // 2)
     return min(max(fitting, PIPELINE_BYTES_MAX), LONG_PIPELINE_BYTES_MAX)
 
 

@@ -12,7 +12,6 @@ from typing import NamedTuple
 from typing import Protocol as Interface
 
 from quorate.gateways.strangers import describe_refusal
-from quorate.redis.engine.commands.server import REDIS_VERSION
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.abandoned import AbandonedWrites
 from quorate.redis.gateway.listening import Audience
@@ -85,8 +84,6 @@ class Roster:
         self.remedy = "Pass `password=` to `serve_redis`"
         """Tells a stranger how the gateway gets a password."""
         self.cluster = cluster
-        self.redis_version = REDIS_VERSION
-        """The version that the replicas report, which depends on their state format."""
         self.settings = settings or GatewaySettings()
         self.pause = pause or Pause(clock)
         self.abandoned = AbandonedWrites(clock, self.pause)

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from functools import cache
 from typing import Final, NamedTuple
 
 from quorate.redis.engine.errors import string_too_long
@@ -94,11 +93,6 @@ def name_of_command(raw: bytes) -> str:
     _, _, rest = raw.partition(b"$")
     size, _, rest = rest.partition(b"\r\n")
     return rest[: int(size)].lower().decode(errors="backslashreplace")
-
-
-@cache
-def _union(one: frozenset[bytes], other: frozenset[bytes]) -> frozenset[bytes]:
-    return one | other
 
 
 class Scanner:
@@ -190,7 +184,7 @@ class Scanner:
             piece = self._take_plain(bytes_max - size)
             if not piece:
                 command = self.peek()
-                if command is None or command.refusal or command.name in self._stopping_names:
+                if command is None or command.refusal or command.name in self._special_names:
                     break
                 piece = command.raw
                 self.consume()
@@ -198,17 +192,12 @@ class Scanner:
             size += len(piece)
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
-    @property
-    def _stopping_names(self) -> frozenset[bytes]:
-        too_new = self._limits.too_new
-        return _union(self._special_names, too_new) if too_new else self._special_names
-
     def _take_plain(self, bytes_max: int) -> bytes:
         """The fast path of `take_run`. It applies only if the first command has not been partly scanned."""
         if self._cursor or self._refusal:
             return b""
         buffer = self._buffer
-        end = end_of_run(buffer, self._stopping_names, self._limits, bytes_max)
+        end = end_of_run(buffer, self._special_names, self._limits, bytes_max)
         if end == len(buffer) and isinstance(buffer, bytes):
             self._buffer = b""
             return buffer

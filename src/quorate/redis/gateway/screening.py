@@ -2,30 +2,22 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.commands import AUTH_INSIDE_MULTI, BEFORE_AUTH, NOT_AUTHENTICATED, changes_user
 from quorate.redis.gateway.forms import check_form
-from quorate.redis.gateway.limits import ScanLimits
 from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.scanner import Command
 from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tools.completion import NOT_INSIDE_MULTI, is_refused_inside_multi
 
-_TOO_NEW: Final = replies.error(b"ERR unknown command in this format of the replicated state: run `quorate upgrade`")
-"""It begins as Redis' own error does, by which programs find out what a server can do."""
 
-
-def refuse(session: Session, roster: Roster, limits: ScanLimits, command: Command) -> bytes | None:
+def refuse(session: Session, roster: Roster, command: Command) -> bytes | None:
     """Return the error reply to an invalid or forbidden command, or None. An error also fails an open MULTI."""
     queue = session.queue
     is_shipped_now = queue is None and session.is_authenticated and not session.is_listening
     error = replies.error(command.refusal) if command.refusal else check_form(command, is_shipped_now)
     if error is None and not session.is_authenticated and command.name not in BEFORE_AUTH:
         error = roster.denial(session) or NOT_AUTHENTICATED
-    if error is None and command.name in limits.too_new:
-        error = _TOO_NEW
     if error is None and session.user.rules is not None:
         error = roster.refusal(session, command.arguments())
     if error is None and queue is not None:

@@ -15,8 +15,6 @@ from quorate.errors import ConfigurationError
 from quorate.gateways.ports import Invoker
 from quorate.gateways.traffic import Traffic
 from quorate.host import system
-from quorate.redis.engine.catalogue import SINCE_7_4
-from quorate.redis.engine.commands.server import OLD_REDIS_VERSION, REDIS_VERSION
 from quorate.redis.engine.operation import Change
 from quorate.redis.gateway.client import Client
 from quorate.redis.gateway.express import Express, express_for
@@ -170,21 +168,13 @@ class RespServer:
             self.limits = replace(self.limits, message_bytes=message_bytes)
             self._large.clear()
 
-    def follow_format(self, has_7_4: bool) -> None:
-        """Note whether the cluster's state format has the commands of Redis 7.4. That is assumed at first."""
-        self.roster.redis_version = REDIS_VERSION if has_7_4 else OLD_REDIS_VERSION
-        too_new = frozenset() if has_7_4 else SINCE_7_4
-        if too_new != self.limits.scan.too_new:
-            self.limits.scan.too_new = too_new
-            self._close_express()  # it has a fixed list of commands
-
     def carrier_of(self, invoker: Invoker, operation: bytes, *, is_generous: bool) -> Invoker:
         """Return the invoker for *operation*: *invoker* itself, or a wrapper that transfers large data in chunks.
 
         *is_generous* means that the reply may be large.
         """
         is_whole = len(operation) <= self.limits.message_bytes and not is_generous
-        if (is_whole and len(operation) <= ALWAYS_FITS) or not self.limits.scan.are_pieces_known:
+        if is_whole and len(operation) <= ALWAYS_FITS:
             return invoker
         if invoker not in self._large:
             self._large[invoker] = LargeInvoker(invoker, self.limits.message_bytes)

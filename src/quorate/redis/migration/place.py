@@ -8,7 +8,7 @@ from typing import Any, Final, Protocol
 
 import hiredis
 
-from quorate.errors import ConfigurationError, QuorateError, RequestFailed
+from quorate.errors import QuorateError, RequestFailed
 from quorate.gateways.ports import Invoker
 from quorate.messages.legacy import legacy_code
 from quorate.messages.reasons import Code
@@ -43,8 +43,6 @@ class ClusterPlace:
         """Maximum size of an operation sent in one message. Larger ones are sent in pieces."""
         self._large = LargeInvoker(invoker, message_bytes)
         self.name = "the cluster"
-        self.reads_sparse_counters: bool | None = None
-        """Whether the cluster accepts sparse HyperLogLogs (since state format 3), or None if not yet probed."""
 
     async def run(self, database: int, commands: Sequence[Command], *, only_reads: bool = False) -> list[Any]:
         """Execute *commands* and return their decoded replies, resending any that the work budget postponed."""
@@ -121,12 +119,3 @@ async def why_partial(server: Place) -> str:
     if role == "slave" and facts.get("master_link_status") != "up":
         return "is a replica whose link to its master is down, so it may lack writes. Import from the master"
     return ""
-
-
-async def refuse_old_format(cluster: Place) -> None:
-    """Raise ConfigurationError if the cluster does not know DUMP and RESTORE yet."""
-    reply = (await cluster.run(0, [[b"DUMP", b""]], only_reads=True))[0]
-    if is_unknown_command(reply):
-        raise ConfigurationError(
-            "the cluster's state has an old format, without DUMP and RESTORE: run `quorate upgrade`"
-        )

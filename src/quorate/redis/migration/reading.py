@@ -16,7 +16,7 @@ from quorate.errors import ConfigurationError
 from quorate.redis import rdb
 from quorate.redis.engine.operation import DATABASES
 from quorate.redis.migration.fetching import Skip, dump_of_libraries, fetch, has_field_deadlines, libraries_in, refuse
-from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, ask, sizes
+from quorate.redis.migration.place import MovingFailed, Place, ask, sizes
 from quorate.redis.rdb.objects import EXPIRING_FIELDS
 from quorate.redis.rdb.payload import KNOWN, version_of
 
@@ -54,8 +54,8 @@ class Reading(NamedTuple):
         """Return a reading that also skips what *target* is too old for."""
         if await has_field_deadlines(target):
             return self
-        remedy = "until `quorate upgrade`" if isinstance(target, ClusterPlace) else "before Redis 7.4 or Valkey 9"
-        return self._replace(why_no_field_deadlines=f"{EXPIRING_FIELDS}, which {target.name} cannot keep {remedy}")
+        why = f"{EXPIRING_FIELDS}, which {target.name} cannot keep before Redis 7.4 or Valkey 9"
+        return self._replace(why_no_field_deadlines=why)
 
     async def batches(self) -> AsyncIterator[Batch]:
         """Iterate over the whole source from the beginning."""

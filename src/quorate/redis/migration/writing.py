@@ -12,11 +12,10 @@ from typing import Any, Final
 import hiredis
 
 from quorate.redis import rdb
-from quorate.redis.engine.commands.hyperloglog import dense_form, is_sparse
 from quorate.redis.migration.fetching import Skip, refuse
 from quorate.redis.migration.omissions import RefusedLibrary
 from quorate.redis.migration.pieces import in_groups
-from quorate.redis.migration.place import ClusterPlace, Command, MovingFailed, Place
+from quorate.redis.migration.place import Command, MovingFailed, Place
 from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading, size_of
 from quorate.redis.migration.stream_commands import commands_for_stream
 
@@ -68,7 +67,7 @@ async def write_batch(place: Place, batch: Batch, skip: Skip = refuse) -> None:
             await _load(place, item, skip)
             continue
         database = item.database
-        for command in commands_for(await _as_understood(place, item)):
+        for command in commands_for(item):
             command_size = sum(map(len, command)) + _AROUND_A_WORD * len(command)
             if commands and size + command_size > 2 * BATCH_BYTES:
                 await _run(place, database, commands)
@@ -84,21 +83,6 @@ async def _load(place: Place, library: rdb.Library, skip: Skip) -> None:
     if isinstance(reply, hiredis.ReplyError):
         first_line = repr(library.code.partition(b"\n")[0])[1:]
         skip(RefusedLibrary(0, None, f"the function library {first_line}, which {place.name} refuses: {str(reply)!r}"))
-
-
-async def _as_understood(place: Place, key: rdb.Key) -> rdb.Key:
-    """Return *key*, with a sparse HyperLogLog converted to dense if the target cluster cannot read sparse ones.
-
-    The first sparse value is written to the cluster to find that out.
-    """
-    if not (isinstance(place, ClusterPlace) and isinstance(key.value, bytes) and is_sparse(key.value)):
-        return key
-    if place.reads_sparse_counters or (dense := dense_form(key.value)) is None:
-        return key
-    if place.reads_sparse_counters is None:
-        replies = await place.run(key.database, [[b"SET", key.name, key.value], [b"PFCOUNT", key.name]])
-        place.reads_sparse_counters = isinstance(replies[1], int)
-    return key if place.reads_sparse_counters else key._replace(value=dense)
 
 
 async def _run(place: Place, database: int, commands: Sequence[Command]) -> None:

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from quorate.redis.engine.arguments import integer_argument, positive_argument, range_argument
 from quorate.redis.engine.command import subcommand_of
+from quorate.redis.engine.commands.server import REDIS_VERSION
 from quorate.redis.engine.errors import CommandError, no_permission_for
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.roster import Roster
@@ -122,7 +123,7 @@ def _save(reply: bytes) -> Callable[[Session, Roster, list[bytes]], bytes]:
 
 
 def _lolwut(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
-    return replies.verbatim(_PICTURE + b"\nRedis ver. %b\n" % roster.redis_version.encode(), session.protocol)
+    return replies.verbatim(_PICTURE + b"\nRedis ver. %b\n" % REDIS_VERSION.encode(), session.protocol)
 
 
 def _module(session: Session, roster: Roster, arguments: list[bytes]) -> bytes:
