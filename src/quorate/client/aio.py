@@ -112,7 +112,7 @@ class AsyncClient:
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
         self._coalescer.distance = self._distance
-        self.format_check = FormatCheck(lambda: self.configuration, self.inspections.ask, self._choose_paths)
+        self.format_check = FormatCheck(self._replicas, self.inspections.ask, self._choose_paths)
         self._receipts = Receipts(configuration, self._make_solo_session, self.inspections, reach, self.format_check)
         reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing, self._may_probe)
         self._awaits = Awaits(self._authenticator, configuration.replica_count, send)
@@ -474,6 +474,7 @@ class AsyncClient:
 
     def _link_changed(self, replica_id: int) -> None:
         self._let_mailbox_send()
+        self.format_check.link_changed(replica_id)
         self._coalescer.link_changed(replica_id)
         for solo in self._solo_sessions():
             solo.link_changed(replica_id)

@@ -143,7 +143,7 @@ class Replicas:
         """Connect to the replicas of a configuration. Events from earlier links are ignored."""
         key_pair, limits, credentials = self._made_of
         self.close()
-        self._closing, self._configuration = self._dialers, configuration
+        self._closing, self.configuration = self._dialers, configuration
         if self.switchboard is not None:
             self.switchboard.disown()
         self.switchboard = switchboard_if_compiled()
@@ -159,7 +159,7 @@ class Replicas:
                 member.host,
                 member.port,
                 bytes.fromhex(member.public_key),
-                _Present(self, lambda: self._configuration is configuration),
+                _Present(self, lambda: self.configuration is configuration),
                 limits,
                 self.counters,
                 credentials=credentials,
@@ -181,7 +181,7 @@ class Replicas:
         """Switch to the latest valid configuration in *chain* (MEMBER-7). This happens even while a quorum of the old
         one is connected, as more than f former members may be faulty.
         """
-        if (latest := follow(self._configuration, chain)) is not self._configuration:
+        if (latest := follow(self.configuration, chain)) is not self.configuration:
             self._on_moved(latest)
 
     @property
@@ -231,8 +231,8 @@ class Replicas:
 
     def reach(self, is_throttled: bool) -> Reach:
         """How many replicas are connected and needed, and why the others are not."""
-        quorums = quorums_of(self._configuration.replica_count)
-        needed = quorums.quorum if self._configuration.settings.read_only_path else quorums.weak
+        quorums = quorums_of(self.configuration.replica_count)
+        needed = quorums.quorum if self.configuration.settings.read_only_path else quorums.weak
         failures = self.describe_unreachable()
         return Reach(len(self.connected), quorums.replica_count, needed, failures, self.remedy(), is_throttled)
 
@@ -245,6 +245,20 @@ class Replicas:
         """Why there is no link to a replica. `OTHER` if there is one, or the replica has left."""
         is_down = replica_id < len(self._dialers) and self._dialers[replica_id].link is None
         return self._dialers[replica_id].reason.code if is_down else Code.OTHER
+
+    def may_get_clear_link(self, replica_id: int) -> bool:
+        """Whether the link to a replica is one of 0.6, or is down and could be replaced by one."""
+        link = self._dialers[replica_id].link
+        is_allowed = self._identity is not None and not self._identity.refuses_outdated
+        return is_allowed and (link is None or link.peer.is_outdated)
+
+    def refuse_clear_links(self) -> None:
+        """Refuse replicas of 0.6 from now on, and close the links to them."""
+        assert self._identity is not None
+        self._identity.refuses_outdated = True
+        for dialer in self._dialers:
+            if dialer.link is not None and dialer.link.peer.is_outdated:
+                dialer.link.abort(OUTDATED)
 
     async def until(self, holds: Callable[[list[int]], bool]) -> None:
         """Wait until *holds* is true of the connected replicas."""
@@ -273,9 +287,7 @@ class Replicas:
             with suppress(AuthenticationFailed):  # a faulty replica: its messages will fail authentication
                 self._authenticator.learn(link.peer.replica_id, None if link.peer.half == NO_HALF else link.peer.half)
         if self._identity is not None and self._identity.refuses_outdated:
-            for dialer in self._dialers:
-                if dialer.link is not None and dialer.link.peer.is_outdated:
-                    dialer.link.abort(OUTDATED)
+            self.refuse_clear_links()
         self._opened.set()
         self._changed(link)
 
