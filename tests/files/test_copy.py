@@ -151,7 +151,7 @@ def test_every_kind_of_file_is_copied_exactly_and_only_once(source, target, word
     assert not calls
 
 
-def test_nothing_newer_is_overwritten_unless_told(source, target, words):
+def test_nothing_that_differs_is_overwritten_unless_told(source, target, words):
     target.write(b"older", b"target")
     target.write(b"future", b"target", mtime=2**62)
     target.run(op.Link(target.find(b"older").inode, target.root, b"older too"))
@@ -168,14 +168,56 @@ def test_nothing_newer_is_overwritten_unless_told(source, target, words):
 
     said = run(*words, "/", code=1).stderr
     kept = {line.split(":")[0][1:].encode() for line in said.splitlines() if "--overwrite" in line}
-    assert kept == {b"future", b"newer", b"backdated", b"chmod", b"folder"}
+    assert kept == {b"older", b"older too", b"future", b"newer", b"backdated", b"chmod", b"folder"}
     assert target.described() == before
     run(*words, "/", *(f"--exclude={name.decode()}" for name in kept))
     after, wanted = target.described(), source.described()
     assert all(after[name] == before[name] for name in kept)
-    assert all(after[name] == wanted[name] for name in wanted.keys() - kept - {b"folder/inside"})
+    assert after.keys() == before.keys() | {b"third"}
     run(*words, "/", "--overwrite")
     assert target.described() == wanted | {b"extra": before[b"extra"]}
+
+
+def test_a_rollback_by_renaming_directories_is_not_undone(source, target, words):
+    target.make(b"previous/index")
+    source.make(b"current/index", b"photos/cat")
+    run(*words, "/current")
+    target.run(op.Rename(target.root, b"current", target.root, b"withdrawn"))
+    target.run(op.Rename(target.root, b"previous", target.root, b"current"))
+    before = target.described()
+    assert run(*words, "/", code=1).stderr.startswith("/current/index: The target has another version")
+    run(*words, "/", "--overwrite", "--keep-existing", code=2)
+    assert target.described() == before
+    assert "1 kept in another version" in run(*words, "/", "--keep-existing").stdout
+    assert target.described()[b"current/index"] == before[b"current/index"]
+    assert target.described()[b"photos/cat"] == source.described()[b"photos/cat"]
+
+
+def test_keep_existing_copies_only_what_is_missing(source, target, words):
+    source.make(b"edited", b"was a file", b"was a folder/inside", b"private/missing")
+    source.run(op.Link(source.find(b"edited").inode, source.root, b"link"))
+    target.make(b"edited", b"was a file/inside", b"was a folder", b"private/other")
+    target.run(op.SetAttributes(target.find(b"private").inode, 0o700))
+    before = target.described()
+    for path in ("/edited", "/was a file", "/was a folder"):
+        assert json.loads(run(*words, path, "--keep-existing", "--json").stdout)["kept"] == 1
+    assert target.described() == before
+    assert json.loads(run(*words, "/", "--keep-existing", "--json").stdout)["kept"] == 4
+    after = target.described()
+    assert after.keys() == before.keys() | {b"link", b"private/missing"}
+    assert after[b"private"][0] == before.pop(b"private")[0]
+    assert all(after[name] == before[name] for name in before)
+
+
+@pytest.mark.parametrize("path", ["/", "/i.db"])
+def test_keep_existing_never_mixes_a_database_with_other_journals(source, target, words, path):
+    source.make(b"i.db", b"i.db-wal", b"i.db-shm")
+    target.make(b"i.db-wal")
+    assert "would corrupt" in run(*words, path, "--keep-existing", code=1).stderr
+    target.make(b"i.db")
+    before = target.described()
+    run(*words, path, "--keep-existing")
+    assert target.described() == before
 
 
 def test_an_old_journal_is_not_put_beside_a_newer_database(source, target, words):
@@ -196,12 +238,13 @@ def test_a_journal_that_the_target_has_finished_does_not_come_back(source, targe
     assert target.described().keys() == source.described().keys()
     target.run(op.Unlink(target.find(b"j").inode, b"i.db" + suffix))
     for path in ("/", "/j/i.db"):
-        assert "/j/i.db: The target has a newer version" in run(*words, path, code=1).stderr
+        assert "/j/i.db: The target has another version" in run(*words, path, code=1).stderr
     run(*words, f"/j/i.db{suffix.decode()}", code=2)
     run(*words, "/", "--exclude", "/j/i.db", "--overwrite")
     assert target.described().keys() == {b"j", b"j/i.db"}
-    source.make(b"j/i.db" + suffix)  # written later, so it is no longer the one that was finished
-    run(*words, "/")
+    run(*words, "/", "--keep-existing")
+    assert target.described().keys() == {b"j", b"j/i.db"}
+    run(*words, "/", "--overwrite")
     assert target.described() == source.described()
 
 
@@ -228,10 +271,9 @@ def test_a_journal_stays_away_if_its_database_does_not_fit(source, target, words
 
 def test_a_journal_stays_away_if_its_database_changes_after_the_survey(source, target, words, monkeypatch):
     def after_a_commit(copy, tasks, copy_all=Copy._all):
-        target.run(op.Write(target.find(b"i.db").inode, 0, b"I"))
+        target.write(b"i.db", b"I.db", mtime=source.find(b"i.db").mtime)
         return copy_all(copy, tasks)
 
-    target.make(b"i.db")
     source.make(b"i.db-journal", b"i.db", b"other")
     monkeypatch.setattr(Copy, "_all", after_a_commit)
     assert json.loads(run(*words, "/", "--json", code=1).stdout)["failures"] == 2
@@ -281,7 +323,7 @@ def test_an_exclusion_of_nothing_or_of_all_is_refused(source, target, words, pat
     assert not target.described()
 
 
-def test_the_root_of_an_empty_volume_is_not_newer(source, files, words):
+def test_the_root_of_an_empty_volume_is_no_conflict(source, files, words):
     source.run(op.SetAttributes(source.root, 0o750, uid=7))
     new = Volume(files)
     run(*words, "/", "--to-volume", new.name)
@@ -327,9 +369,9 @@ def test_an_update_that_stopped_between_two_names_of_a_file_is_completed(source,
         target.run(op.Unlink(target.root, first_name))
     source.run(op.Write(inode, 0, b"2"), op.Write(source.find(b"big").inode, 0, b"a" * MIB))
     target.run(op.SetVolume(target.name.encode(), MIB // 2, 99))
-    assert "No space left" in run(*words, "/", code=1).stderr
+    assert "No space left" in run(*words, "/", "--overwrite", code=1).stderr
     target.run(op.SetVolume(target.name.encode(), 9 * MIB, 99))
-    run(*words, "/")
+    run(*words, "/", "--overwrite")
     assert target.described() == source.described()
 
 
@@ -337,7 +379,7 @@ def test_hard_links_that_only_the_target_has_are_separated(source, target, words
     target.run(op.Create(target.root, b"a"), op.Link(FOUND, target.root, b"b"))
     source.write(b"a", b"1")
     source.write(b"b", b"2")
-    run(*words, "/")
+    run(*words, "/", "--overwrite")
     assert target.described() == source.described()
 
 
@@ -348,7 +390,7 @@ def test_many_names_that_have_become_separate_files_are_replaced(source, target,
     run(*words, "/")
     for name in chain(*names):
         source.run(op.Unlink(source.root, name), op.Create(source.root, name), op.Write(FOUND, 0, name))
-    run(*words, "/")
+    run(*words, "/", "--overwrite")
     assert target.described() == source.described()
 
 
@@ -358,13 +400,13 @@ def test_a_file_with_names_in_two_paths_stays_one_file(source, target, words):
     source.run(*(op.Link(inode, source.find(b"y").inode, b"%d" % number) for number in range(10)))
     for data in (b"1", b"2"):
         source.run(op.Write(inode, 0, data))
-        run(*words, "/x")
+        run(*words, "/x", "--overwrite")
         run(*words, "/y")
         assert target.described() == source.described()
     source.run(op.Link(inode, source.find(b"x/kept").inode, b"a"))
     run(*words, "/x")
     source.run(op.Write(inode, 0, b"3"))
-    run(*words, "/x", "--exclude", "kept")
+    run(*words, "/x", "--exclude", "kept", "--overwrite")
     assert [target.run(op.Read(target.find(path).inode, 0, 1)).data for path in (b"y/9", b"x/kept/a")] == [b"3", b"2"]
 
 

@@ -503,7 +503,7 @@ def test_a_tree_comes_back_as_it_was(fs, files, tmp_path):
     (tree / "closed").chmod(0o550)
     size = 3 * MIB + 6 + sum(map(len, ODD))
     tally = {"files": len(ODD) + 1, "directories": 3, "links": 2, "bytes": size, "failures": 0}
-    tally |= {"unchanged": 0, "dropped": {}}
+    tally |= {"unchanged": 0, "kept": 0, "dropped": {}}
 
     assert json.loads(files("put", "tree", "/", "--json").stdout) == tally
     assert files("get", "/tree", "copy").stdout == "copied 9 files (3.1 MB), 3 directories and 2 links\n"

@@ -36,7 +36,7 @@ from quorate.errors import ConfigurationError
 from quorate.files.client import refusal
 from quorate.files.paths.connection import CALL_SECONDS, Connection
 from quorate.files.paths.copying import NO_ROOM, Copy, P, Task, plan
-from quorate.files.paths.exact import ExactCopy
+from quorate.files.paths.exact import ExactCopy, OnConflict
 from quorate.files.paths.local import Local, names_descriptor
 from quorate.files.paths.remote import Remote, Volume
 from quorate.files.protocol.calls import Caller
@@ -207,7 +207,8 @@ def put(volume: Volume, local: tuple[bytes, ...], remote: bytes, as_json: bool) 
 @click.argument("path", type=_Name())
 @_common_options
 @click.option("--to-volume", metavar="NAME", help="The volume of TO, if it differs from --volume.")
-@click.option("--overwrite", "overwrites", is_flag=True, help="Also replace files that are newer at TO.")
+@click.option("--overwrite", is_flag=True, help="Replace the files that differ at TO.")
+@click.option("--keep-existing", is_flag=True, help="Keep the files that differ at TO, and copy the rest.")
 @click.option(
     "--exclude", multiple=True, type=_Name(), metavar="PATTERN", help="Leave out matching names or /paths. Repeatable."
 )
@@ -216,18 +217,23 @@ def copy_exactly(source: Path, target: Path, path: bytes, volume: str, to_volume
 
     FROM and TO are the folders of clusters or clients. The copy acts as root in both volumes, and keeps owners, modes,
     times, links, extended attributes and holes. It removes nothing, and skips what is already right, so run it again
-    after an interruption. If TO has a newer version of a file, nothing is copied. A SQLite database is copied or
-    excluded together with its journal. Patterns are spelled as for rsync, and each must match something.
+    after an interruption. If a file differs at TO, nothing is copied without --overwrite or --keep-existing. A SQLite
+    database is copied, kept or excluded together with its journal. Patterns are spelled as for rsync, and each must
+    match something.
 
     \b
-    Example:  quorate files copy past shop /photos --exclude index.db --exclude .git/
+    Example:  quorate files copy past shop /photos --keep-existing --exclude .git/
               quorate files copy shop shop / --to-volume archive
 
-    Exit codes: 0 all is there; 1 something is not, or TO has a newer version; 2 an option, a folder or PATH is wrong.
+    Exit codes: 0 all is there; 1 something is not, or a file differs at TO; 2 an option, a folder or PATH is wrong.
     """
+    if options["overwrite"] and options["keep_existing"]:
+        raise click.UsageError("give either --overwrite or --keep-existing.")
+    otherwise = OnConflict.KEEP if options["keep_existing"] else OnConflict.REFUSE
+    on_conflict = OnConflict.OVERWRITE if options["overwrite"] else otherwise
     opened = partial(_opened, patience=options["patience"], timeout=options["timeout"], caller=Caller(uid=0))
     with opened(source, volume) as original, opened(target, to_volume or volume) as destination:
-        copy = ExactCopy(original, destination, path, overwrites=options["overwrites"], excluded=options["exclude"])
+        copy = ExactCopy(original, destination, path, on_conflict, options["exclude"])
         _copy(copy, copy.tasks, options["as_json"])
 
 
@@ -319,7 +325,8 @@ def _copy(copy: Copy[P], tasks: list[Task[P]], as_json: bool) -> None:
         directories = "1 directory" if tally.directories == 1 else f"{tally.directories:,} directories"
         others = f"{directories} and {counted(tally.links, 'link')}"
         unchanged = f"; {tally.unchanged:,} already there" if tally.unchanged else ""
-        say(f"copied {counted(tally.files, 'file')} ({decimal(tally.bytes)}), {others}{unchanged}")
+        kept = f"; {tally.kept:,} kept in another version" if tally.kept else ""
+        say(f"copied {counted(tally.files, 'file')} ({decimal(tally.bytes)}), {others}{unchanged}{kept}")
     if tally.dropped:
         losses = (f"{loss.replace('_', ' ')} of {counted(count, 'path')}" for loss, count in tally.dropped.items())
         remedy = "`quorate files copy` keeps them, as does `cp -a` on a mount"

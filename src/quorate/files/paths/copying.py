@@ -48,6 +48,8 @@ class Tally:
     failures: int = 0
     unchanged: int = 0
     """The files and links that the target had already."""
+    kept: int = 0
+    """The paths at which the target keeps another version."""
     dropped: dict[str, int] = field(default_factory=dict)
     """How many of the copies lack their `owners`, `set_id_bits`, `hard_links` or `extended_attributes`."""
 

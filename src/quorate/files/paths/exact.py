@@ -1,6 +1,7 @@
 """Copies a tree to the same path in another volume, with all that the service stores but inode numbers and ctimes.
 
-It first looks for newer files, and changes nothing if there is one: an old journal would corrupt a newer database.
+It first looks for files that differ, and changes nothing if there is one. Times cannot tell which version is wanted: a
+rename of a directory puts other files at their paths, and changes no time of theirs.
 Each file appears complete or not at all, and one that is already right is left alone. So the copy can be repeated.
 """
 
@@ -12,6 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from enum import Enum, auto
 from functools import partial
 from itertools import zip_longest
 from stat import S_IFMT, S_IMODE, S_ISDIR, S_ISREG
@@ -35,7 +37,7 @@ from quorate.files.protocol.results import Named
 
 _Ps = ParamSpec("_Ps")
 
-_NEWER: Final = "The target has a newer version; --overwrite it, or --exclude it along with any lock file"
+_DIFFERS: Final = "The target has another version; choose --overwrite, --keep-existing or --exclude"
 _FOREIGN_JOURNAL: Final = "The target has a {} file that would corrupt this version; remove that, or --exclude this"
 _FOREIGN_DATABASE: Final = "This journal would corrupt the target's database, which the source lacks; --exclude it"
 _NO_DATABASE: Final = "The target lacks the version of the database that this journal belongs to; copy that first"
@@ -43,15 +45,27 @@ _NAMES_A_CALL: Final = (STEPS_MAX - 3) // 2
 """The twins that fit into the call that replaces a file: two steps each, and up to four for the file itself."""
 
 
+class OnConflict(Enum):
+    """What becomes of a file that the target has in another version."""
+
+    REFUSE = auto()
+    OVERWRITE = auto()
+    KEEP = auto()
+
+
 class ExactCopy(Copy[Remote]):
     """A copy of *path* from *source* to *target*, whose connections act as the superuser. Raises OSError for a wrong
-    path. With *overwrites*, it replaces newer files too. It leaves out what matches a pattern in *excluded*."""
+    path. It leaves out what matches a pattern in *excluded*."""
 
     def __init__(
-        self, source: Volume, target: Volume, path: bytes, *, overwrites: bool, excluded: Sequence[bytes] = ()
+        self, source: Volume, target: Volume, path: bytes, on_conflict: OnConflict, excluded: Sequence[bytes] = ()
     ) -> None:
         super().__init__()
-        self._source, self._target, self._overwrites = source, target, overwrites
+        self._source, self._target, self._on_conflict = source, target, on_conflict
+        self._kept: set[bytes] = set()
+        """The paths at which the survey has found a version that stays, but for directories that are merged."""
+        self._left_out: set[bytes] = set()
+        """`_kept`, once the survey's threads have ended."""
         self._only_children: dict[int, list[Remote]] = {}
         """For each directory above *path*, the entry that leads there. A database has its journals with it."""
         self._paths: dict[int, list[bytes]] | None = None
@@ -64,8 +78,6 @@ class ExactCopy(Copy[Remote]):
         """The paths at which the survey has found a file with several names in the target."""
         self._twins: dict[tuple[int, int], dict[tuple[int, bytes], Remote]] = defaultdict(dict)
         """The target's entries that are one file on both sides, by the two inodes."""
-        self._relinked: set[int] = set()
-        """The target's inodes that have gained or lost a name here, which does not make their others newer."""
         source.locate(path, follow=False)  # `normpath` would hide the errors of `file/` and `missing/..`
         places = [source.locate(b"/")]
         self._parents = places[0], target.locate(b"/")
@@ -88,7 +100,8 @@ class ExactCopy(Copy[Remote]):
             self._check(self._need_matching_journals, *self._parents, tasks[0].source.name)
         self._wait(until=0)
         if not self.tally.failures:
-            yield super()._all(tasks)
+            self._left_out, self.tally.kept = self._kept, len(self._kept)
+            yield super()._all([task for task in tasks if self._is_wanted(task.source)])
 
     def _survey(self, source: Remote, find_target: Callable[[], Remote]) -> Visit:
         """Report all that must not be replaced, without a change."""
@@ -96,7 +109,7 @@ class ExactCopy(Copy[Remote]):
             if (target := find_target()).file is None:
                 return
             self.surveyed += 1
-            self._check(self._need_replaceable, source, target)
+            self._check(self._judge, source, target)
             if source.is_directory and target.is_directory:
                 databases = {name for child in target.children() if (name := database_of(child.name))}
                 for child in self._children_of(source):
@@ -111,6 +124,12 @@ class ExactCopy(Copy[Remote]):
         """Call *need* in a thread, and report its OSError."""
         self._submit(partial(self._or_report()(need), *arguments, **named))
 
+    def _judge(self, source: Remote, target: Remote) -> None:
+        if self._on_conflict is not OnConflict.KEEP:
+            self._need_replaceable(source, target)
+        elif not (source.is_directory and target.is_directory) and not _are_equal(source, target):
+            self._kept.add(target.path)
+
     def _need_matching_journals(self, source_parent: Remote, target_parent: Remote, name: bytes) -> None:
         """Raise OSError if the copy would leave the file *name* beside a journal of another version."""
         source, target = source_parent.child(name), target_parent.child(name)
@@ -122,17 +141,18 @@ class ExactCopy(Copy[Remote]):
             if journals_due and target.file is not None:
                 raise refusal(errno.EEXIST, journals_due[0][1].path, _FOREIGN_DATABASE)
             return
-        if not (is_database_due := self._differs(source, target)) and not journals_due:
+        if not journals_due and not self._differs(source, target):
+            return
+        keeps = self._on_conflict is OnConflict.KEEP
+        if keeps and target.file is not None:
+            self._kept.add(target.path)
             return
         for suffix, (ours, theirs) in pairs.items():
-            if theirs.file is not None and not self._is_wanted(ours):
+            if theirs.file is not None and (keeps or not self._is_wanted(ours)):
                 raise refusal(errno.EEXIST, target.path, _FOREIGN_JOURNAL.format(suffix.decode()))
-        # The removal of a journal commits, and changes only the directory.
-        is_committed = any(
-            not theirs.file and target_parent.existing.ctime > ours.existing.mtime for ours, theirs in journals_due
-        )
-        if is_committed and not is_database_due and not self._overwrites:
-            raise refusal(errno.EEXIST, target.path, _NEWER)
+        # The removal of a journal commits, so an equal database with other journals is another version.
+        if self._on_conflict is OnConflict.REFUSE and target.file is not None and _are_equal(source, target):
+            raise refusal(errno.EEXIST, target.path, _DIFFERS)
 
     def _differs(self, source: Remote, target: Remote) -> bool:
         return self._is_wanted(source) and (target.file is None or not _are_equal(source, target))
@@ -141,10 +161,10 @@ class ExactCopy(Copy[Remote]):
         return source.file is not None and not self._is_excluded(source)
 
     def _is_excluded(self, source: Remote) -> bool:
-        if self._exclusions.covers(source.path, is_directory=source.is_directory):
+        if source.path in self._left_out or self._exclusions.covers(source.path, is_directory=source.is_directory):
             return True
         database = database_beside(source)
-        return database is not None and self._exclusions.covers(database.path)
+        return database is not None and self._is_excluded(database)
 
     def _children_of(self, source: Remote) -> Iterator[Remote]:
         """Yield the entries to copy, each journal after its database."""
@@ -163,7 +183,10 @@ class ExactCopy(Copy[Remote]):
         if not target.is_directory:
             raise target.error(errno.ENOTDIR)
         with self._or_report(), about(target.path):
-            if not _are_equal(source, target):
+            if self._on_conflict is OnConflict.KEEP and self._conflicts(source, target):
+                self.tally.kept += 1
+            elif not _are_equal(source, target):
+                self._need_replaceable(source, target)
                 inode = target.file.inode
                 _run_all(target, (op.RemoveXattr(inode, name) for name in target.xattr_names()))
                 _run_all(target, _contents(source, inode))
@@ -189,7 +212,7 @@ class ExactCopy(Copy[Remote]):
         if target.file is not None and target.file.inode == inode:
             self._count_unchanged()
         else:
-            self._begin_replacing(source, target)
+            self._need_replaceable(source, target)
             if inode is None:
                 self._count(source, self._copy_now(source, target))
                 inode = target.found_again().existing.inode
@@ -206,12 +229,10 @@ class ExactCopy(Copy[Remote]):
         """Finish the earlier files. Raise OSError unless the target then has *database* beside the place *journal*."""
         self._submit_group()
         self._wait(until=0)
-        like, present = database.existing, journal.sibling(database.name).file
-        if present is None or (present.size, present.mtime) != (like.size, like.mtime):
+        if self._differs(database, journal.sibling(database.name)):
             raise refusal(errno.EEXIST, journal.path, _NO_DATABASE)
 
     def _link(self, source: Remote, target: Remote, inode: int) -> None:
-        self._relinked.add(inode)
         with about(target.path):
             target.connection.run(op.Link(inode, target.directory, target.name), self._vacating(source, target, inode))
 
@@ -238,8 +259,7 @@ class ExactCopy(Copy[Remote]):
         return self._twins.get((source.existing.inode, target.file.inode), {}) if target.file else {}
 
     def _vacating(self, source: Remote, target: Remote, inode: int) -> Steps:
-        """Return the steps that free the name *target*, and give its twins to *inode*, even outside the copied tree.
-        The removal raises their ctime, so to a later copy they would pass for newer."""
+        """Return the steps that free the name *target*, and give its twins to *inode*, even outside the tree."""
         steps, twins = list(_removal(target)), self._twins_of(source, target)
         twins.pop((target.directory, target.name), None)
         for _ in range(min(len(twins), _NAMES_A_CALL)):
@@ -251,29 +271,25 @@ class ExactCopy(Copy[Remote]):
         if target.file is not None and _are_equal(source, target):
             self._count_unchanged()
             return False
-        self._begin_replacing(source, target)
+        self._need_replaceable(source, target)
         return True
 
     def _count_unchanged(self) -> None:
         with self._lock:
             self.tally.unchanged += 1
 
-    def _begin_replacing(self, source: Remote, target: Remote) -> None:
-        if target.file is not None:
-            self._need_replaceable(source, target)  # it may have changed since the survey
-            if target.file.links > 1:
-                self._relinked.add(target.file.inode)
-
     def _need_replaceable(self, source: Remote, target: Remote) -> None:
-        present = target.existing
+        """Raise OSError if *target* has to stay. Each replacement asks again, as it may be newer than the survey."""
+        if target.file is None:
+            return
         if target.is_directory != source.is_directory:
             raise target.error(errno.EISDIR if target.is_directory else errno.ENOTDIR)
-        if self._overwrites or (present.inode == self._target.root and not present.size):  # a new volume
-            return
-        # The ctime also shows `chmod`, and a replacement by a file with an old mtime.
-        is_changed = present.ctime > source.existing.ctime and present.inode not in self._relinked
-        if (is_changed or present.mtime > source.existing.mtime) and not _are_equal(source, target):
-            raise refusal(errno.EEXIST, target.path, _NEWER)
+        if self._on_conflict is not OnConflict.OVERWRITE and self._conflicts(source, target):
+            raise refusal(errno.EEXIST, target.path, _DIFFERS)
+
+    def _conflicts(self, source: Remote, target: Remote) -> bool:
+        is_new_volume = target.existing.inode == self._target.root and not target.existing.size
+        return not is_new_volume and not _are_equal(source, target)
 
     def _as_steps(self, source: Remote, target: Remote) -> Steps | None:
         if source.existing.used > min(SMALL_BYTES, target.connection.write_bytes):
