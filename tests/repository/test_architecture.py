@@ -140,7 +140,10 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.client": {"client", "errors", "files.large_reads", "files.protocol"},
     "files.calling": {"errors", "files.client", "files.protocol"},
     "files.mount_points": {"errors"},
-    "files.fuse": {"client", "errors", "files.calling", "files.client", "files.mount_points", "files.protocol"},
+    "files.fuse": {
+        *("client", "errors", "files.calling", "files.client", "files.journals", "files.mount_points"),
+        "files.protocol",
+    },
     "files.nfs": {"errors", "files.client", "files.mount_points", "files.protocol", "gateways"},
     "files.journals": set(),
     "files.paths": {

@@ -6,7 +6,8 @@ from typing import Final
 
 ROLLBACK_SUFFIX: Final = b"-journal"
 """Marks the journal that exists during a transaction. Its removal is the commit."""
-SUFFIXES: Final = (ROLLBACK_SUFFIX, b"-wal", b"-shm")
+WAL_SUFFIX: Final = b"-wal"
+SUFFIXES: Final = (ROLLBACK_SUFFIX, WAL_SUFFIX, b"-shm")
 
 
 def database_of(name: bytes) -> bytes | None:

@@ -13,7 +13,7 @@ from struct import Struct
 from typing import Final
 
 from quorate.files.client import refusal
-from quorate.files.fuse import wire
+from quorate.files.fuse import wal, wire
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
 from quorate.files.fuse.open_files import Handle, OpenFile, Snapshot
@@ -42,6 +42,7 @@ async def open_file(job: Job) -> bytes:
     [flags] = _OPEN.unpack_from(job.request.body)
     changes = job.lease.changes
     handle, file = await open_inode(job, job.inode, flags)
+    file = await wal.reserve(job, handle) or file
     opened = handle.file
     is_first = opened.kernel.attributes is None  # else the kernel's attributes may be newer
     opened.at_open = Snapshot(file, changes, job.lease.clock.uptime()) if is_first else None
@@ -58,6 +59,8 @@ async def create(job: Job) -> bytes:
     (flags, mode), [name] = _CREATE.unpack_from(job.request.body), job.request.names(_CREATE.size)
     job.open_files.need_room()
     handle, file = await _create(job, name, S_IMODE(mode), flags)
+    wal.note_name(job, name, file.inode)
+    file = await wal.reserve(job, handle, is_new=True) or file
     handle.file.kernel.on_create(file)
     return wire.entry(file) + await _hand_over(job, handle, flags)
 
@@ -339,7 +342,9 @@ async def close(job: Job) -> bytes:
 
 async def release(job: Job) -> bytes:
     """Handle RELEASE, sent once a handle's last descriptor and mapping are gone. No process waits for it."""
-    await job.open_files.remove(job.open_files[wire.HANDLE.unpack_from(job.request.body)[0]])
+    handle = job.open_files[wire.HANDLE.unpack_from(job.request.body)[0]]
+    await wal.commit_before_release(job, handle)
+    await job.open_files.remove(handle)
     return b""
 
 

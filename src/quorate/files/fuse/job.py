@@ -107,10 +107,10 @@ class Job:
         if Invalidate.SIZE in parts:
             await self._renew_size(file, ctime)
         if Invalidate.ATTRIBUTES in parts:
-            self._notify(wire.encode_expiry(self.request.node))
+            self._notify(wire.encode_expiry(file.inode))
             file.kernel.invalidated(Invalidate.ATTRIBUTES, ctime)
         if Invalidate.PAGES in parts:
-            await self.drop_pages()
+            await self.kernel.drop_pages(file.inode)
             file.kernel.invalidated(Invalidate.PAGES, ctime)
 
     async def _renew_size(self, file: OpenFile, ctime: int) -> None:
@@ -122,7 +122,7 @@ class Job:
             if not file.kernel.outdated(Invalidate.SIZE, ctime) or self.is_abandoned:
                 return
             with suppress(OSError):
-                if await self.kernel.renew_size(self.request.node, self.request.pid, lambda: self.is_abandoned):
+                if await self.kernel.renew_size(file.inode, self.request.pid, lambda: self.is_abandoned):
                     file.kernel.invalidated(Invalidate.SIZE, ctime)
                     return
             if file.has_writers:

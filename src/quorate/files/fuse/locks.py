@@ -35,7 +35,7 @@ _LOCK_OUT: Final = Struct("=QQII")
 _IS_FLOCK: Final = 1
 _FIRST_PAUSE_SECONDS: Final = 0.005
 _LONGEST_PAUSE_SECONDS: Final = 0.2
-_CLOSING_PAUSES_SECONDS: Final = (0.0, 0.02, 0.08)
+CLOSING_PAUSES_SECONDS: Final = (0.0, 0.02, 0.08)
 
 
 def is_unlock(request: Request) -> bool:
@@ -68,7 +68,7 @@ async def set_lock(job: Job) -> bytes:
     except BlockingIOError:
         if (wanted.first, wanted.last) != (0, FILE_BYTES_MAX):
             raise
-    for pause in _CLOSING_PAUSES_SECONDS:
+    for pause in CLOSING_PAUSES_SECONDS:
         await asyncio.sleep(pause)
         is_closing = job.open_files.closing > 0
         async with job.open_files.turn(job.inode):

@@ -10,7 +10,7 @@ from struct import Struct
 from typing import Final
 
 from quorate.files.client import refusal
-from quorate.files.fuse import wire
+from quorate.files.fuse import wal, wire
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.kernel_inode import Reply
 from quorate.files.fuse.listings import page_query
@@ -36,6 +36,7 @@ async def lookup(job: Job) -> bytes:
     elif file.inode in unwritten:  # the old size would look like a truncation
         await job.open_files.flush(file.inode)
         file = await job.ask(op.GetAttributes(file.inode))
+    wal.note_name(job, name, file.inode)
     # A lock may be lost, and then its holder must not read up to this size.
     is_doubtful = job.open_files.note_attributes(file) is not Reply.CACHED or job.lease.lockers(file.inode)
     return wire.entry(job.open_files.special.note(file), cache_seconds=0 if is_doubtful else wire.CACHE_SECONDS)

@@ -26,6 +26,8 @@ from quorate.files.protocol.operations import CheckSize, Opened, Operation, Reac
 from quorate.files.protocol.results import Attributes
 
 HANDLES_MAX: Final = 65_536
+WHOLE_MOUNT: Final = 0
+"""In place of a handle's number, for a lock that lasts until the file's last handle is closed."""
 GATHERED_BYTES_MAX: Final = 32 << 20
 """Limit on buffered bytes across all files. Above it, each write waits for the cluster."""
 _KEPT_SECONDS: Final = 5.0
@@ -105,6 +107,8 @@ class OpenFiles:
 
         It outlives the handles, so that `sync FILE` reports an error that a shell's `>` ignored.
         """
+        self.databases: Final[dict[int, tuple[int, bytes]]] = {}
+        """By inode, oldest first: the directory and name of the database that a file is named as the log of (`wal`)."""
         self.listings: Final = Listings()
         self.second_tries: Final = StaleRetries()
         self.moves: Final = Moves()
@@ -158,7 +162,7 @@ class OpenFiles:
         async with self.turn(file.inode):
             try:
                 for locker, through in self._lease.lockers(file.inode).items():
-                    if through == handle.number:
+                    if through == handle.number or (through == WHOLE_MOUNT and file.handles == {handle}):
                         await self._lease.unlock(file.inode, locker)
                 if file.handles == {handle}:
                     await self._lease.release(file.inode)
