@@ -85,7 +85,7 @@ check_andrew() {
 
 start_gateway() {
   : > /tmp/said
-  "${quorate[@]}" gateway nfs /tmp/cluster --mount /own "$@" > /tmp/said &
+  "${quorate[@]}" gateway nfs /tmp/cluster --single-mount --mount /own "$@" > /tmp/said &
   gateway=$!
   until grep "is mounted" /tmp/said; do kill -0 $gateway; sleep 2; done
 }

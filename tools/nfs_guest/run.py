@@ -51,7 +51,7 @@ class Cluster:
     def start(self) -> None:
         """Start all processes."""
         gateway = ["gateway", "nfs", self._folder.client(), "--listen", f"{LOOPBACK}:{self.port}", "--wait", "60"]
-        gateway += ["--json"] if IS_ROOT else ["--json", "--any-port"]
+        gateway += ["--json", "--single-mount"] + ([] if IS_ROOT else ["--any-port"])
         for words in (*(["replica", folder] for folder in self._folder.replicas()), gateway):
             command = [sys.executable, "-m", "quorate", *words, "--log-level", "error"]
             self._processes.append(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))

@@ -51,6 +51,8 @@ from quorate.services.registry import FILES, need_service
 
 _OPERATION_BYTES_MIN: Final = 2 * UNIT_BYTES
 """Minimum operation size for NFS: it fits the smallest advertised write and the longest symbolic link."""
+_WHY_ONE_MOUNT: Final = "NFS locks hold only within one mount, so programs on two would overwrite each other's data"
+"""Linux cannot be told to refuse locks: without `nolock`, each one waits for a lock manager forever."""
 
 
 class _Listener(NamedTuple):
@@ -60,6 +62,7 @@ class _Listener(NamedTuple):
     port: int
     source_ports: range
     as_json: bool
+    is_single_mount: bool
     metrics: Address | None = None
     mount: LocalMount | None = None
 
@@ -67,31 +70,38 @@ class _Listener(NamedTuple):
         """Return the mount instructions for an export name."""
         return Directions(self.host, self.port, name, bool(export.is_read_only))
 
-    def print_json(self, **fields: str) -> None:
+    def print_json(self, **fields: str | None) -> None:
         """Print the gateway's address and *fields* as JSON."""
         print_json({"protocol": "nfs", "host": self.host, "port": self.port, "pid": os.getpid(), **fields})
 
     def announce(self, headline: str, name: str, export: Export) -> None:
         """Print the mount instructions in a single write, so that `quorate up` relays them whole."""
         directions = self.directions(name, export)
-        mount, url = directions.mount_command(sys.platform), directions.url()
+        mount, url = directions.mount_command(sys.platform) if self.is_single_mount else None, directions.url()
         if self.as_json:
             self.print_json(export=f"/{name}", mount=mount, url=url)
             return
         sudo = "sudo " if self.source_ports == RESERVED_PORTS else ""
-        say(f"{headline}\n  sudo {mount} FOLDER\n  {sudo}nfs-ls {shlex.quote(url)}")
+        refusal = f"{_WHY_ONE_MOUNT}.\nIf there is no other, `quorate gateway nfs --single-mount` prints a command."
+        mounting = f"  sudo {mount} FOLDER" if mount else refusal
+        say(f"{headline}\n  {sudo}nfs-ls {shlex.quote(url)}\n{mounting}")
 
     def announce_next(self, name: str, export: Export) -> None:
         """Print the next single-use export name. Output errors are ignored, so that they cannot fail a mount."""
         if self.mount is None:  # else the secret would only end up in a system log
             with suppress(OSError):
-                self.announce("The export was mounted. For another mount:", name, export)
+                self.announce("The export's name was used. The next one:", name, export)
 
 
 @click.command(cls=ClusterCommand)
 @directory_argument
 @click.option("--listen", default=f"{LOOPBACK}:2049", show_default=True, help="Where NFS clients connect.")
 @click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to export.")
+@click.option(
+    "--single-mount",
+    is_flag=True,
+    help="Confirm that no other mount uses the files that programs lock on this one. Mounting needs it.",
+)
 @click.option(
     "--mount",
     "folder",
@@ -120,6 +130,7 @@ def nfs(
     *,
     listen: str,
     volume: str,
+    single_mount: bool,
     folder: Path | None,
     subdir: str,
     read_only: bool,
@@ -132,30 +143,33 @@ def nfs(
 ) -> None:
     """Serve NFS version 3 until Ctrl-C or SIGTERM.
 
-    DIRECTORY has the gateway's credentials: a client's folder, or the cluster's. The gateway prints a `mount`
-    command, and a URL for libnfs' tools. The export's name in them is a secret that works once; after each mount the
-    next one is printed. Mounts outlast a restart of the gateway. Unmount before you stop it for good.
-    With --mount the gateway mounts and unmounts by itself, and prints no name.
+    DIRECTORY has the gateway's credentials: a client's folder, or the cluster's. The gateway prints a URL for libnfs'
+    tools, and with --single-mount a `mount` command: NFS locks hold only within one mount, unlike those of `quorate
+    mount`. The export's name in both is a secret that works once; after each use the next one is printed. Mounts
+    outlast a restart of the gateway. Unmount before you stop it for good. With --mount the gateway mounts and
+    unmounts by itself, and prints no name.
 
     Only connections from ports below 1024 are admitted, which need root. NFS is not encrypted, so run a gateway on
     each machine that mounts.
 
     \b
-    Example:  quorate gateway nfs quorate-data/client
+    Example:  quorate gateway nfs quorate-data/client --single-mount
               quorate gateway nfs camera --volume photos --listen 127.0.0.1:2050
-              sudo quorate gateway nfs camera --volume photos --mount /mnt/photos
+              sudo quorate gateway nfs camera --volume photos --single-mount --mount /mnt/photos
 
     Exit codes: 0 stopped by a signal; 1 --wait has run out, the mount is still in use, or another temporary error; 2
     an option or a folder is wrong, or the port is taken.
     """
     if folder is None and (read_only or subdir != "/"):
         raise click.UsageError("--read-only and --subdir need --mount.")
+    if folder is not None and not single_mount:
+        raise click.UsageError(f"{_WHY_ONE_MOUNT}. Add --single-mount if there is no other, or use `quorate mount`.")
     host, port = Address.parse(listen, "--listen")
     key_pair, configuration = load_requester(directory, ask_passphrase)
     _check_cluster(directory, configuration)
     configure_logging("text", log_level)
     mount = None if folder is None else LocalMount(folder, port, subdir, is_read_only=read_only, nonempty=nonempty)
-    listener = _Listener(host, port, ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics, mount)
+    listener = _Listener(host, port, ALL_PORTS if any_port else RESERVED_PORTS, as_json, single_mount, metrics, mount)
     log_if_native_is_missing()
     # The domain is new after a restore, when inode numbers may come to stand for other files.
     handles = Handles(key_pair.derive(b"nfs handles" + configuration.domain() + os.fsencode(volume)))
@@ -199,7 +213,7 @@ async def _serve(listener: _Listener, directory: Path, handles: Handles, volume:
             return
         await _check_export(export, patience)
         if listener.mount is None:
-            advice = "The export's name works once. To mount it, or to list it with libnfs:"
+            advice = "The export's name works once:"
             listener.announce(f"NFS protocol at {Address(host, port)}\n{advice}", name.current, export)
         else:
             stack.push_async_callback(listener.mount.unmount)

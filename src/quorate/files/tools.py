@@ -18,7 +18,7 @@ _OFFSETS: Final = (0, 5, 300, 1 << 16, 1 << 22, 1 << 40)
 
 def examples(quorate: str, client: str) -> list[str]:
     """Return an example FUSE mount command. The gateway prints the NFS one, as only it knows the export name."""
-    return [f"{quorate} mount {client} FOLDER    # with FUSE in place of NFS: locks and appends work across mounts"]
+    return [f"{quorate} mount {client} FOLDER    # with FUSE, locks and appends work across mounts"]
 
 
 def load(only_reads: bool) -> Iterator[bytes]:

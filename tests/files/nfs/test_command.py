@@ -47,6 +47,12 @@ def test_mount_options_are_refused_without_a_mount(option):
     assert "need --mount" in CliRunner().invoke(gateway, ["nfs", "client", option]).output
 
 
+def test_a_mount_needs_the_word_that_it_is_the_only_one(tmp_path):
+    done = CliRunner().invoke(gateway, ["nfs", "client", "--mount", str(tmp_path)])
+    assert done.exit_code == 2
+    assert "Add --single-mount" in done.output
+
+
 @pytest.mark.parametrize(("target", "complaint"), [("cluster", "not empty"), ("link", "cannot be used")])
 def test_a_wrong_mount_point_is_told_without_waiting_for_the_cluster(tmp_path, target, complaint):
     """`make nfs-guest ARGS=own_mount` tests the mount itself, which needs NFS in the kernel."""
@@ -55,4 +61,6 @@ def test_a_wrong_mount_point_is_told_without_waiting_for_the_cluster(tmp_path, t
     words = ["nfs", client_of(tmp_path, "quorate.files", Settings()), "--listen", f"{LOOPBACK}:{free_ports(1)[0]}"]
 
     with pytest.raises(ConfigurationError, match=complaint):
-        CliRunner().invoke(gateway, [*words, "--mount", str(tmp_path / "link")], catch_exceptions=False)
+        CliRunner().invoke(
+            gateway, [*words, "--single-mount", "--mount", str(tmp_path / "link")], catch_exceptions=False
+        )

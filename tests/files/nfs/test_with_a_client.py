@@ -3,7 +3,6 @@
 import errno
 import json
 import os
-import shlex
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -44,7 +43,7 @@ class Cluster:
 
     def start(self):
         """Returns the first URL."""
-        gateway = [*self.gateway, "--listen", f"{LOOPBACK}:{self.port}", "--any-port", "--json"]
+        gateway = [*self.gateway, "--listen", f"{LOOPBACK}:{self.port}", "--any-port", "--json", "--single-mount"]
         for words in (*(["replica", folder] for folder in self.folder.replicas()), gateway):
             self.processes.append(subprocess.Popen([sys.executable, "-m", "quorate", *words], stdout=subprocess.PIPE))
         return self.next_url()
@@ -180,7 +179,7 @@ def test_every_acknowledged_write_is_whole_after_the_primary_and_then_everything
         assert [name for name in acknowledged if read(fresh, name) != contents_of(name)] == []
 
 
-def test_up_tells_both_ways_to_mount_and_admits_only_root(tmp_path, stack):
+def test_up_gives_no_mount_with_local_locks_and_admits_only_root(tmp_path, stack):
     [port] = free_ports(1)
     cluster = RunningCluster(tmp_path / "cluster", "--service", "files", "--replicas", "1", redis_port=port)
     stack.callback(cluster.destroy)
@@ -188,8 +187,9 @@ def test_up_tells_both_ways_to_mount_and_admits_only_root(tmp_path, stack):
 
     assert f"the gateway is up: NFS protocol at {LOOPBACK}:{port}" in cluster.output
     assert f"quorate mount {cluster.directory}/client FOLDER" in cluster.output
-    name = cluster.line(rf"^  sudo mount -t nfs -o vers=3,port={port},\S+ {LOOPBACK}:(/\w+) FOLDER$")[1]
-    [url] = shlex.split(cluster.line(rf"^  sudo nfs-ls (.*{name}.*)")[1])
+    assert "--single-mount" in cluster.output
+    assert "mount -t nfs" not in cluster.output
+    url, name = cluster.line(rf"^  sudo nfs-ls '(nfs://{LOOPBACK}(/\w+).*)'").groups()
     with pytest.raises(nfs_rs.NfsError):
         mount(url)
     eventually(lambda: "--any-port" in cluster.output, "the reason for the refusal", SECONDS)
