@@ -78,11 +78,11 @@ class Members:
         assert process.returncode == code, f"{process.args[-1]}\n{said}"
         return said
 
-    def follow(self, section, before=lambda line: None, without="", options=""):
+    def follow(self, section, before=lambda line: None, options=""):
         """Run the lines of a section, each by those whom its comment names."""
         block = PAGE.partition(f"\n## {section}\n")[2].partition("```console\n")[2].partition("```")[0]
         block, said = block.replace("quorate found", f"quorate found {options}".strip()), ""
-        for line, who in re.findall(r"^\$ (.*?) +# (.*)$", block.replace(without, ""), re.M):
+        for line, who in re.findall(r"^\$ (.*?) +# (.*)$", block, re.M):
             before(line)
             names = NAMES if who == "each" else who.split(", ")
             if line.endswith("&"):
@@ -112,8 +112,8 @@ def members():
         members.kill()
 
 
-def found_and_replace(members, absent=None):
-    members.follow("Founding")
+def found_and_replace(members, absent=None, options=""):
+    members.follow("Founding", options=options)
     if members.are_apart:
         assert "Permission denied" in members.run("oslo", "cat ../riga/replica/private.key", code=1)
     assert members.follow("Clients").strip() == "1"
@@ -183,7 +183,7 @@ def expel_lima(members):
 @pytest.mark.long
 @pytest.mark.timeout(600)
 def test_a_founded_cluster_turns_tls_on_and_then_replaces_a_member(members):
-    members.follow("Founding", without=" --tls")
+    members.follow("Founding")
     assert members.run("oslo", "quorate invoke admin --timeout 60 -- INCR orders").strip() == "1"
     members.kill()
     members.follow("Turning TLS on later")
@@ -198,7 +198,7 @@ def test_a_founded_cluster_turns_tls_on_and_then_replaces_a_member(members):
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("absent", [None, "oslo"], ids=["all-took-part", "one-missed-the-changes"])
 def test_the_way_out_keeps_all_data_and_needs_more_than_f_members(members, absent):
-    found_and_replace(members, absent)
+    found_and_replace(members, absent, "--tls")
     members.run("oslo", "quorate init replica --renew-certificates")
     assert members.run("riga", "quorate invoke shop -- INCR orders").strip() == "3"
     for name, code in (("bern", 5), ("lima", 5), ("riga", 0)):
@@ -238,7 +238,7 @@ def test_a_cluster_that_has_lost_its_disks_recovers_from_its_increments(members)
         for name in names:
             members.run(name, "quorate backup admin backups --incremental")
 
-    members.follow("Founding", without=" --tls")
+    members.follow("Founding")
     members.run("bern", "until quorate status admin >/dev/null; do sleep 1; done")  # a change needs all links
     for name, code in (("bern", 5), ("lima", 5), ("riga", 0)):
         members.run(name, "quorate settings admin history_bytes=100000000 checkpoint_interval=16 --timeout 60", code)
