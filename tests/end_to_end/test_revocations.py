@@ -102,3 +102,19 @@ def test_a_backup_from_a_lagging_folder_replaces_nothing_unasked(start):
     done("restore", "enough.backup", "shop", "--replace")
     start()
     assert "250" in done("invoke", "shop", "--", "GET", "balance")
+
+
+def test_a_joint_restore_asks_before_it_admits_a_revoked_key(start):
+    cluster = start("--replicas", "1")
+    done("client", "add", "shop", "laptop", "--out", "laptop")
+    done("backup", "shop", "old.backup")
+    done("client", "revoke", "shop", "laptop")
+    cluster.end()
+    done("client", "prepare", "admin")
+    origin = "--backup", "old.backup", "--keys", "shop/replica-0"
+    done("found", "replica-0", "--admin", "admin", *origin, "--out", "next.toml")
+    done("endorse", "shop/replica-0", "next.toml", *origin, "--accept-loss")
+
+    restore = "restore", "old.backup", "shop/replica-0", "--cluster", "next.toml"
+    assert "the keys of laptop were revoked since" in done(*restore, code=1)
+    assert "laptop (" in done(*restore, "--accept-loss")

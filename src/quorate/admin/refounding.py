@@ -14,6 +14,7 @@ from quorate.auth.chain import follow
 from quorate.backup.certificate import fingerprint
 from quorate.backup.differences import other_results
 from quorate.backup.refounding import First, first_checkpoint, read_header, refuse_loss, refuse_other_state, restore_own
+from quorate.backup.revocations import describe_admitted, revocations_known_to
 from quorate.backup.verification import anchor_of, configuration_at, vouches_for
 from quorate.client.changes import named_replicas
 from quorate.config import Beginning, ClusterConfiguration, Member
@@ -30,6 +31,7 @@ from quorate.folders.folder import (
     render_configuration,
 )
 from quorate.host.writing import replace_file
+from quorate.messages.access import decode_rows
 from quorate.runtime.lifetime import hold_folder
 
 _DAY: Final = 24 * 3600 * 1_000_000
@@ -164,9 +166,19 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
         try:
             with ui.progress("restoring", 1) as report, first_checkpoint(backup, anchor, new, folder, report) as first:
                 refuse_other_state(first, beginning, str(backup))
+                _review_clients(first, folder, ui)
                 restore_own(replica, first)
             founding.certify_self(folder, key_pair, new, replica.member.name)
             founding.install(folder, founding.with_present_addresses(new, present))
         except OSError as error:
             raise ConfigurationError(f"{folder} cannot be written: {error.strerror or error}; do it again") from error
     return replica, first
+
+
+def _review_clients(first: First, folder: Path, ui: UI) -> None:
+    """List the keys that the restore admits. The endorsed digest fixes them, so one member cannot shut any out."""
+    admitted = [row.grant for row in decode_rows(first.state.tables.access) if not row.revoked_at]
+    revoked = revocations_known_to(folder)
+    if names := ", ".join(one.name for one in admitted if one.public_key in revoked):
+        ui.confirm(f"Restore it, although the keys of {names} were revoked since, and must be revoked again?")
+    ui.tell(describe_admitted(admitted))

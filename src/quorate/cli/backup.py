@@ -27,7 +27,7 @@ from quorate.backup.live import Tell
 from quorate.backup.offline import back_up_folders, is_replicas_folder
 from quorate.backup.repair import execute_batches
 from quorate.backup.restore import Choices, Restorer, Wanted
-from quorate.backup.revocations import describe_admitted, revocations_known_to
+from quorate.backup.revocations import describe_admitted
 from quorate.backup.trust import is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, loss_in, open_backup, verify
 from quorate.cli.common.archives import (
@@ -72,7 +72,6 @@ from quorate.exit_codes import ExitCode
 from quorate.folders.folder import AUTHORITY_FOLDER
 from quorate.host.writing import put_in_place
 from quorate.local.addresses import LOOPBACK, free_ports
-from quorate.messages.access import decode_rows
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.wording import counted
 
@@ -311,9 +310,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
 @click.option("--certified", is_flag=True, help="Restore only the quorum-signed checkpoint, without later batches.")
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
 @click.option("--adopt", is_flag=True, help="Continue with the service's current code, even if results differ.")
-@click.option(
-    "--accept-loss", is_flag=True, help="Restore a backup from folders that may lack acknowledged operations."
-)
+@click.option("--accept-loss", is_flag=True, help="Restore a backup that may lack acknowledged operations.")
 @_json
 @passphrase_option
 def restore(
@@ -363,10 +360,10 @@ def restore(
         )
     if file.is_dir() and (certified or skip or adopt):
         raise ConfigurationError("--certified, --skip and --adopt are for one backup: name its file")
+    ui = Terminal(as_json, accept_loss, "--accept-loss")
     if cluster is not None:
-        _restore_own(
-            file, directory, cluster, wanted, as_json, others=(*options, keys, before, live, certified, skip, adopt)
-        )
+        others = *options, keys, before, live, certified, skip, adopt
+        _restore_own(file, directory, cluster, wanted, ui, as_json, others)
     elif is_replicas_folder(directory):
         raise ConfigurationError(
             f"{directory} is a replica's folder: name the folder of a whole cluster, or give --cluster"
@@ -374,8 +371,7 @@ def restore(
     elif file.is_dir():
         _restore_past(file, directory, keys, wanted, may_replace, before, live, options, as_json)
     else:
-        choices, ui = Choices(certified, skip, adopt), Terminal(as_json, accept_loss, "--accept-loss")
-        _restore_all(file, directory, keys, wanted, may_replace, choices, options, ui, as_json)
+        _restore_all(file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), options, ui, as_json)
 
 
 def _restore_all(
@@ -470,18 +466,13 @@ def _private(anchor: Anchor, options: _NewFolderOptions) -> Wanted:
 
 
 def _restore_own(
-    file: Path, folder: Path, cluster: Path, wanted: str | None, as_json: bool, others: tuple[object, ...]
+    file: Path, folder: Path, cluster: Path, wanted: str | None, ui: Terminal, as_json: bool, others: tuple[object, ...]
 ) -> None:
     if any(others):
         raise ConfigurationError(f"{cluster} says how it is restored: leave out the other options")
-    revoked, ui = revocations_known_to(folder), Terminal(as_json)
     with signals_as_ctrl_c():
         replica, first = refounding.restore(file, folder, cluster, wanted, ui)
     begun = fingerprint(replica.configuration)
-    admitted = [row.grant for row in decode_rows(first.state.tables.access) if not row.revoked_at]
-    ui.tell(describe_admitted(admitted))
-    for name in (one.name for one in admitted if one.public_key in revoked):  # the endorsed digest fixes the table
-        ui.warn(f"{name} was revoked after the backup, and the endorsers accepted that loss: revoke it again")
     if as_json:
         more = {"backup": summary_as_object(file, first.summary), **differences_as_json(first.different)}
         print_json({"directory": str(folder), "fingerprint": begun, **more})
