@@ -195,8 +195,7 @@ class OperationFailed(RequestFailed):
     `reply_bytes_max`.
 
     Executed: Yes. What a service of bytes changed before it raised stays. If the result did not fit, its changes stay
-    too. Those of a replicated class are undone (before state format 5, not if all its fields are `int`, `str` or
-    `bytes`).
+    too. Those of a replicated class are undone.
 
     Safe to retry: Only if the operation is idempotent. It will probably fail again."""
 

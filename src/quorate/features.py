@@ -51,10 +51,8 @@ INTEGER_WRAPAROUND: Final = 3
 # Format 4
 TIME_RESET: Final = 4
 RECEIPTS: Final = 4  # a session remembers which request it executed, where in the order, and when
-COMPLAINTS: Final = 4  # a replica that can read this format hears whom clients outvote
 EARLY_PROPOSALS: Final = 4  # a running cluster can turn that setting on
 APPROVED_CHANGES_WIN: Final = 4  # over an ordinary client with the same key or name
-PROOFS_TO_FORMER_MEMBERS: Final = 4  # a replica that can read this format proves its key to one that has left
 LASTING_SESSIONS: Final = 4  # sessions of one key open independently, and need no new opening after a rest
 FAIR_LOCKS: Final = 4  # waiters are served in order, and a free lock is not stored
 DELEGATIONS: Final = 4  # a mount may cache a volume, and other clients' changes recall that right
@@ -110,7 +108,6 @@ ONCE_LIMIT_BY_OWNER: Final = 6  # with `multi_party`, an organisation's clients 
 MIXED_RANGES: Final = 6  # a range of a SortedMap skips the keys that cannot be compared with its bounds
 SUBCLASS_RULES: Final = 6  # with `multi_party`, no built-in call gets around an override in a ready-made class
 EXACT_SKETCHES: Final = 6  # `*catalogue` describes records without the fields that they have lost
-STEP_DOWN: Final = 6  # a release that knows this format answers STEP-DOWN, whichever format is in use
 DROPPED_FIELDS: Final = 6  # in new versions of classes, results leave out the fields that a record has lost
 
 # Format 6: Redis

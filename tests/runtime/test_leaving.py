@@ -1,21 +1,16 @@
 """MEMBER-12 over sockets: which answers let a replica that has left destroy its key."""
 
 import asyncio
-from contextlib import AsyncExitStack, closing, suppress
+from contextlib import AsyncExitStack, suppress
 
 import pytest
-from msgspec.structs import replace
 
 from quorate.config import Settings
-from quorate.core.tables import TablesSnapshot, encode_snapshot
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.folders.member_folders import enter
 from quorate.local.addresses import free_ports
-from quorate.messages.records import CheckpointRecord
 from quorate.net.links import Identity, listen
-from quorate.runtime.disk.durability import make_place, owner_of, storage_of
 from quorate.runtime.leaving import leave
-from quorate.storage.votes import FileJournal
 from support.chains import successor_of
 from support.net.members import Recorder
 
@@ -67,14 +62,8 @@ def test_a_later_configuration_counts_only_with_its_transition(removal, signers)
     removal.check([Identity(removal.keys[0], later)], destroys_key=signers == 3)
 
 
-@pytest.mark.parametrize(("first", "stored", "counts"), [(3, 3, True), (3, 4, False), (4, 4, False)])
-def test_answers_without_a_proof_count_only_while_version_0_3_can_be_a_member(removal, first, stored, counts):
-    folder = removal.folder = removal.folder._replace(configuration=replace(removal.configuration, state_format=first))
-    tables = encode_snapshot(TablesSnapshot(0, bytes(32), {}, b"", state_format=stored))
-    make_place(storage_of(folder))
-    with closing(FileJournal(storage_of(folder), owner_of(folder))) as journal:
-        journal.append([CheckpointRecord(256, bytes(32), bytes(32), tables)])
+def test_answers_without_a_proof_do_not_count(removal):
     identities = [Identity(key, removal.configuration) for key in removal.keys]
     for identity in identities:
         identity.former_peers.clear()
-    removal.check(identities, counts)
+    removal.check(identities, destroys_key=False)

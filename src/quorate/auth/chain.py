@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
-from quorate import features
 from quorate.auth.keys import PublicKey
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
@@ -76,21 +75,11 @@ def must_leave(public_key: bytes, before: ClusterConfiguration, after: ClusterCo
 class Departure:
     """Tracks when a removed replica may exit, from its handshakes with the members of *configuration*."""
 
-    def __init__(self, configuration: ClusterConfiguration, state_format: int) -> None:
+    def __init__(self, configuration: ClusterConfiguration) -> None:
         self._configuration = configuration
-        self._needs_proofs = state_format >= features.PROOFS_TO_FORMER_MEMBERS
         self._has_successor = False
         self.informed: set[int] = set()
-        """Ids of the members known to have entered the new configuration."""
-
-    def on_answer(self, replica_id: int, is_proved: bool) -> None:
-        """Record a member's claim to be in the new configuration. *is_proved* says whether it authenticated itself.
-
-        Version 0.3 does not authenticate to removed replicas, so that is required only in state formats that 0.3 cannot
-        run.
-        """
-        if is_proved or not self._needs_proofs:
-            self.informed.add(replica_id)
+        """Ids of the members that have proved their keys in the new configuration."""
 
     def on_chain(self, chain: Iterable[bytes]) -> None:
         """Record whether a received chain of signed transitions proves a configuration after the tracked one."""

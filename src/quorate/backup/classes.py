@@ -169,8 +169,8 @@ def refuse_lacking(backup: FilePath, versions: Sequence[str]) -> None:
     if versions:
         raise BackupRefused(
             f"{backup} lacks version {', '.join(versions)} of the classes, so it restores only where that source is. "
-            "Back up again; if the replicas are stopped or run Quorate 0.5, first copy a replica's `versions` into the "
-            "folder that you back up from"
+            "Back up again; if the replicas are stopped, first copy a replica's `versions` into the folder that you "
+            "back up from"
         )
 
 

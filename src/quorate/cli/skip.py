@@ -79,7 +79,7 @@ def skip(directory: Path, number: tuple[int, int] | None, as_json: bool) -> None
     A poison operation stops every replica that executes it: it crashes Python, takes all memory, or never returns. With
     call_cpu_ms set, replicas drop it by themselves once all of them are stuck on it. Use this command if the setting is
     off, or a replica is down or lies; `quorate status` prints it. Skipped operations change nothing, and their clients
-    get an error. To skip a single operation, all replicas must run Quorate 0.5 or later.
+    get an error.
 
     DIRECTORY is the folder of a whole cluster, or of one replica. Where each replica has a machine of its own, do this
     at every machine, with the same NUMBER. Replicas interrupt the operation, restart, and continue within a

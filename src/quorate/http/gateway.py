@@ -165,10 +165,7 @@ class Gateway:
         told = decode_answer(answer)
         if isinstance(told, Returned):
             return {"result": quote_large_integers(codec.read(told.values[0], NO_CLASSES)), **members}
-        problem = problems.of_answer(told, **members)
-        if problem.code == "not-found":
-            await self._describe()  # an older state format finds no method at all
-        raise problem
+        raise problems.of_answer(told, **members)
 
     async def _events(
         self, operation: bytes, answer: bytes, ended: asyncio.Future[None], admit: Callable[[], None]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -12,7 +12,6 @@ from quorate.errors import require
 from quorate.messages.leaves import pieces_of
 from quorate.messages.tree import EMPTY, Path, inner_digest
 from quorate.state.table import Table
-from quorate.state.tree import Shape
 
 
 class Forest:
@@ -100,16 +99,6 @@ class Forest:
         self._frozen = sequence_number
         self._roots.clear()
         self._roots[sequence_number] = self._root(sequence_number)
-
-    def keys_below(self, shape: Shape, paths: Iterable[Path], number: int) -> Iterator[bytes]:
-        """Yield the keys of table *number*, which has this *shape*, in the subtrees at *paths*. Keys of neighbouring
-        leaves may be included."""
-        for leaves in (shape.leaves_below(path[1:]) for path in paths if path[0] == number):
-            cursor, keys = self._tables[number].scan(leaves.start, 1)
-            yield from keys
-            while 0 < cursor < leaves.stop:
-                cursor, keys = self._tables[number].scan(cursor, 1)
-                yield from keys
 
     def _root(self, sequence_number: int) -> bytes:
         """Return the root node: the table digests, without trailing optional tables that are empty."""

@@ -226,7 +226,7 @@ class ChangingWorld(World):
         node.crash()
         if node.is_correct:
             configuration = self.configurations[node.address]
-            self._leavers[node.address] = Departure(configuration, configuration.state_format)
+            self._leavers[node.address] = Departure(configuration)
             self._inform(node.address)
         node.is_correct, node.has_failed = False, True
 
@@ -258,7 +258,7 @@ class ChangingWorld(World):
             return
         dialer = Identity(self._keys[leaver], configuration, on_chain=departure.on_chain)
         if dial(dialer, listener):
-            departure.on_answer(replica_id, is_proved=True)
+            departure.informed.add(replica_id)
 
     # Traitors during reconfiguration
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from quorate import features
 from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed
 from quorate.lab.chaos.course import CombinedWorkload, Work
@@ -30,8 +29,8 @@ def callers_of_redis(clients: Sequence[AsyncClient], gateways: Sequence[tuple[st
             doors[f"gateway {index}-{one}"] = GatewayDoor(host, port, seconds)
             doors[f"script {index}-{one}"] = ScriptDoor(host, port, seconds)
     bursting = patient_among(name for name, door in doors.items() if isinstance(door, DirectDoor))
-    has_fields = clients[0].configuration.state_format >= features.REDIS_7_4
-    workload = Workload({name: RedisCaller(door, has_fields) for name, door in doors.items()}, seed, bursting=bursting)
+    callers = {name: RedisCaller(door, has_fields=True) for name, door in doors.items()}
+    workload = Workload(callers, seed, bursting=bursting)
     return CombinedWorkload([workload, WaitingCallers(gateways, seed)])
 
 

@@ -40,6 +40,5 @@ def write_stuck(folder: Path, incarnation: str, records: tuple[StuckRecord, ...]
             skipped[batch] = merged(skipped.get(batch, False), (record.position,))
     if skipped != before:  # first, as a final record no longer blocks the operation
         write_skipped(folder, incarnation, skipped)
-    fields = [one if one.round else one[:-2] for one in records]  # as release 0.5 reads them
-    replace_file(folder / FILE, msgspec.json.encode((incarnation, fields)).decode(), 0o600)
+    replace_file(folder / FILE, msgspec.json.encode((incarnation, records)).decode(), 0o600)
     sync_folder(folder)
