@@ -11,7 +11,7 @@ Leases and visibility timeouts expire by the agreed time of the replicas. The cl
 timer ends each of them, so that watches hear of it. A timer may run late, so methods that grant or confirm something
 look at the time themselves. After an outage, they get a grace period (`objects.leases`).
 
-While a cluster has state format 1 or 2, `objects.format_2.batteries` runs in place of the classes with timers. So what
+While a cluster has state format 1 or 2, `legacy.format_2.batteries` runs in place of the classes with timers. So what
 it has stored has no timer, and gets one with the first call that may change it. `Dict`, `Set` and `Counter` run in all
 formats: a new field or public method in them would be answered differently by older replicas.
 """

@@ -12,8 +12,9 @@ import pytest
 
 import quorate
 from quorate.core.ports import Context
+from quorate.objects.builtin_methods import DELETE, FIELDS
 from quorate.objects.calls import WITH_TYPES, Call, encode_plain
-from quorate.objects.classes import DELETE, FIELDS, kind_of
+from quorate.objects.classes import kind_of
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.values import codec
 from support.needs import needs_native

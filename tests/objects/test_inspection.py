@@ -13,6 +13,7 @@ import pytest
 import quorate
 from quorate.cli.objects import _call, _parse
 from quorate.core.ports import Context
+from quorate.legacy.words import bind_words
 from quorate.objects import inspection
 from quorate.objects.calls import Returned, decode_answer, decode_calls, encode_plain
 from quorate.objects.classes import kind_of
@@ -20,7 +21,7 @@ from quorate.objects.inspection import CLASSES, SHOW
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_text
 from quorate.objects.values.scopes import Scope
-from quorate.objects.words import WORDS, bind_words
+from quorate.objects.words import WORDS
 
 EXACT = Decimal("1.123456789012345670")
 WHOLE = {"field": None, "cursor": None, "limit": 20}

@@ -21,10 +21,10 @@ import pydantic
 import pytest
 
 import quorate
+from quorate.legacy.validation import validate
 from quorate.objects.values import codec
 from quorate.objects.values.hints import type_of
 from quorate.objects.values.scopes import OpenScope
-from quorate.objects.values.validation import validate
 from support.objects.replica import Replica
 
 MISSING = object()

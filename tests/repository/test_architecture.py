@@ -58,7 +58,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis": {"services"},
     "redis.rdb": set(),
     "redis.engine": {"config", "core", "errors", "messages", "native", "redis.rdb", "state"},
-    "legacy": {"redis.engine"},
+    "legacy": {"core", "objects", "redis.engine"},
     "files": {"files.protocol", "services"},
     "files.protocol": set(),
     "files.engine": {"core", "files.protocol", "services", "store"},
@@ -211,6 +211,13 @@ COMMON = {"address", "contract", "exit_codes", "features", "host", "lease_grace"
 """Every part may import these."""
 
 DOORS_TO_LEGACY = {
+    ("objects/arguments.py", "read_arguments"),
+    ("objects/engine/service.py", "_method_in_format_2"),
+    ("objects/engine/service.py", "_run_in_format_2"),
+    ("objects/evolution/migrations.py", "_note_migrations"),
+    ("objects/execution.py", "_fields"),
+    ("objects/inspection.py", "describe_served"),
+    ("objects/values/codec.py", "read_arguments"),
     ("redis/engine/scripts/script_runs.py", "_run_old"),
 }
 """The only functions that import `legacy`, and so the only imports that point outward."""

@@ -16,8 +16,8 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import OperationFailed, RequestFailed
 from quorate.monitor.answers import Answer
 from quorate.monitor.survey import ask_all_uncached
+from quorate.objects.builtin_methods import NAMES
 from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, Returned, decode_answer, encode_plain
-from quorate.objects.classes import NAMES
 from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
 from quorate.objects.json_calls import NO_CLASSES, describe_error
 from quorate.objects.values import codec

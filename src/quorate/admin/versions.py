@@ -17,8 +17,9 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all_uncached
+from quorate.objects.builtin_methods import SWITCH, VERSION
 from quorate.objects.calls import Returned, decode_answer, encode_plain
-from quorate.objects.classes import SWITCH, VERSION, Kind
+from quorate.objects.classes import Kind
 from quorate.objects.code.archive import Archive, version_of
 from quorate.objects.code.sources import path_below_root, split, whole_source
 from quorate.objects.code.versions import stage

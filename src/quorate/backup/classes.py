@@ -19,8 +19,8 @@ from quorate.errors import BackupRefused, ConfigurationError, NotReady
 from quorate.host.writing import replace_file
 from quorate.messages.access import decode_rows
 from quorate.messages.tree import Path
+from quorate.objects.builtin_methods import SWITCH
 from quorate.objects.calls import Call, Raised, decode_answer, encode_plain
-from quorate.objects.classes import SWITCH
 from quorate.objects.code.archive import (
     IMPORTS,
     IMPORTS_END,

@@ -23,8 +23,8 @@ from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
 from quorate.errors import ConfigurationError
 from quorate.host.writing import put_in_place
+from quorate.objects.builtin_methods import NAMES
 from quorate.objects.calls import JSON_SUFFIX, RaisedWithFrames, Returned, decode_answer
-from quorate.objects.classes import NAMES
 from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
 from quorate.objects.json_calls import describe_error, encode_call
 from quorate.objects.tracebacks import format_frames

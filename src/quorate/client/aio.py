@@ -177,7 +177,7 @@ class AsyncClient:
         self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
     ) -> list[str]:
         """Return up to *count* names of objects of *cls*, oldest first, starting after the name *after*."""
-        from quorate.objects.classes import NAMES
+        from quorate.objects.builtin_methods import NAMES
         from quorate.objects.opened import call_of_all
 
         call = call_of_all(cls, self, "", NAMES, (after, count))

@@ -18,5 +18,4 @@ The replica's side:
 - `execution` runs an operation on the classes of `served`. `direct` is the native fast path.
 - `stored`, `rows`, `names`, `timers`: the layout of the state.
 - `code`: stored code versions. `evolution`: migrations between them. `checks`: determinism checks.
-- `format_2`: the frozen implementation for state formats 1 and 2.
 """

@@ -7,8 +7,9 @@ from typing import Final
 from quorate import features
 from quorate.contract.authority import Authority
 from quorate.core.ports import Context
+from quorate.objects.builtin_methods import NAMES
 from quorate.objects.calls import Call
-from quorate.objects.classes import NAMES, Kind
+from quorate.objects.classes import Kind
 from quorate.objects.inspection import SHOW
 from quorate.objects.methods import Method
 from quorate.objects.served import Served

@@ -15,7 +15,7 @@ from quorate.objects.methods import Method
 from quorate.objects.stored import StoredClass
 from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY
-from quorate.objects.words import WORDS, bind_words
+from quorate.objects.words import WORDS
 
 
 @with_equal_nesting
@@ -32,6 +32,8 @@ def read_arguments(
     if has_types:
         bound, problem = read(written)
         if type(bound) is dict and WORDS in bound and state_format >= features.OBJECT_INSPECTION:
+            from quorate.legacy.words import bind_words
+
             bound, problem = read(written := msgspec.Raw(bind_words(method, bound[WORDS], stored.scope)))
     else:
         bound = method.read_arguments_format_2(written, stored.history.signatures.get(method.name, ()))

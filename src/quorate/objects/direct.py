@@ -19,13 +19,13 @@ from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
 from quorate.objects.arguments import read_arguments
+from quorate.objects.builtin_methods import OF_SERVICE
 from quorate.objects.calls import JSON_SUFFIX, Call
 from quorate.objects.checks.class_values import Baseline
 from quorate.objects.containers.base import Container
 from quorate.objects.enforcement import Enforcement
 from quorate.objects.evolution.outdated import as_one_call
 from quorate.objects.execution import BYTE_WORK, ROW_WORK, Service
-from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.json_calls import JsonMethod
 from quorate.objects.lock_queues import Queued
 from quorate.objects.methods import Method

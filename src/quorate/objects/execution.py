@@ -23,8 +23,9 @@ from quorate.core.ports import Context
 from quorate.objects import calls, timers
 from quorate.objects.access import refuse_unless_open, why_not_deletable
 from quorate.objects.arguments import read_arguments
+from quorate.objects.builtin_methods import DELETE, EVERY, FIELDS, HIDDEN, NAMES
 from quorate.objects.calls import JSON_SUFFIX, Call
-from quorate.objects.classes import DELETE, EVERY, FIELDS, HIDDEN, NAMES, unassigned
+from quorate.objects.classes import unassigned
 from quorate.objects.containers.base import draft_of
 from quorate.objects.deliveries import GIVE_BACK, Delivering
 from quorate.objects.descriptors import unreadable
@@ -33,7 +34,6 @@ from quorate.objects.evolution import indexing
 from quorate.objects.evolution.migrations import ONLY_IN_METHODS
 from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.evolution.upgrade import migrate
-from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.inner_calls import guarded
 from quorate.objects.inspection import (
     CLASSES,
@@ -473,6 +473,8 @@ class Execution:
         hidden = [name for name in fields if self._served.hides(stored.kind, name)]
         fields = {name: value for name, value in fields.items() if name not in hidden}
         if not has_types:
+            from quorate.legacy.format_2.classes import in_format_2
+
             return in_format_2(stored.kind).write(fields)
         return fields | {HIDDEN: hidden} if hidden else fields
 

@@ -8,10 +8,9 @@ from typing import Final
 
 from quorate.contract.headroom import NO_LIMIT
 from quorate.core.ports import Context
+from quorate.objects.builtin_methods import DELETE, OF_SERVICE
 from quorate.objects.calls import Call
-from quorate.objects.classes import DELETE
 from quorate.objects.execution import method_of
-from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.lock_queues import WAIT, has_queue
 from quorate.objects.rows import GARBAGE, ChangedRows, Rows
 from quorate.objects.served import Served

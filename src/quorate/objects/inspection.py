@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from copy import deepcopy
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from quorate import features
 from quorate.core.ports import Context
@@ -25,9 +25,11 @@ from quorate.objects.stored import StoredClass
 from quorate.objects.values import codec
 from quorate.objects.values.hints import ANY
 from quorate.objects.values.json_schema import Schemas, description_of
-from quorate.objects.values.json_schema_format_5 import Format5Schemas
 from quorate.objects.values.query import when_omitted
 from quorate.objects.values.scopes import Scope
+
+if TYPE_CHECKING:
+    from quorate.legacy.json_schema import Format5Schemas
 
 PAGE_DEFAULT: Final = 20
 PAGE_MAX: Final = 1000
@@ -96,7 +98,11 @@ def describe_served(served: Served, state_format: int) -> dict[str, Any]:
     """Describe the user's classes. The built-in ones are left out, because they differ between releases."""
     own = [stored for _, stored in sorted(served.classes.items()) if not stored.kind.is_built_in]
     kinds = {one.kind.name if served.is_the_only_one(one) else one.kind.full_name: one.kind for one in own}
-    schemas = Schemas(hides_excluded=served.hides_excluded) if state_format >= features.PLAIN_JSON else Format5Schemas()
+    schemas: Schemas | Format5Schemas = Schemas(hides_excluded=served.hides_excluded)
+    if state_format < features.PLAIN_JSON:
+        from quorate.legacy import json_schema
+
+        schemas = json_schema.Format5Schemas()
     return describe_methods(kinds, schemas) | {"version": served.catalogue.version}
 
 
@@ -115,7 +121,7 @@ def describe_methods(kinds: dict[str, Kind], schemas: Schemas | Format5Schemas) 
 def _describe_signature(method: Method, schemas: Schemas | Format5Schemas) -> dict[str, Any]:
     types, hints = method.types.items(), method.hints
     required = [name for name in method.types if name not in method.defaults]
-    if isinstance(schemas, Format5Schemas):
+    if not isinstance(schemas, Schemas):
         parameters = {name: schemas.of(declared) for name, declared in types}
         return {"parameters": parameters, "required": required, "result": schemas.of(method.returns)}
     return {

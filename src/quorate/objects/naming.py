@@ -8,8 +8,8 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from quorate.objects.builtin_methods import SWITCH
 from quorate.objects.calls import JSON_SUFFIX, WITH_TYPES, Returned, decode_answer, decode_calls
-from quorate.objects.classes import SWITCH
 from quorate.objects.containers.log import _MARK
 from quorate.objects.idempotency import without_key
 from quorate.objects.rows import encode, read_entry

@@ -17,6 +17,7 @@ from typing import Any, Final, Generic, NamedTuple, NoReturn, ParamSpec, Protoco
 import msgspec
 
 from quorate.errors import KeyReused, MethodFailed
+from quorate.objects.builtin_methods import DELETE, EVERY, FIELDS, HIDDEN, OF_SERVICE
 from quorate.objects.calls import (
     WITH_TYPES,
     Call,
@@ -26,7 +27,7 @@ from quorate.objects.calls import (
     decode_answer,
     encode_plain,
 )
-from quorate.objects.classes import DELETE, EVERY, FIELDS, HIDDEN, OF_SERVICE, Kind, kind_of, with_their_fields
+from quorate.objects.classes import Kind, kind_of, with_their_fields
 from quorate.objects.deliveries import GIVE_BACK
 from quorate.objects.descriptors import Unreadable
 from quorate.objects.exceptions import read_exception

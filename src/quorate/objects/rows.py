@@ -10,6 +10,8 @@ from quorate import features
 
 _CONTAINERS: Final = b"\0containers"
 """Key of the counter that numbers containers."""
+SHAPE: Final = ""
+"""In an object's row of state format 2: the name under which it says which version of the class wrote it."""
 GARBAGE: Final = b"\0garbage"
 """Key of the number of cleared containers that await `sweep`. Each also has its own row."""
 

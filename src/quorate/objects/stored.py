@@ -30,10 +30,9 @@ from quorate.objects.evolution.conversions import ENTRIES, Conversions, Stage, p
 from quorate.objects.evolution.migrations import Declared, History, Migration
 from quorate.objects.evolution.outdated import as_one_call
 from quorate.objects.evolution.sketches import like_default
-from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.methods import Method
 from quorate.objects.model_input import classes_kept, models_among
-from quorate.objects.rows import ChangedRows, Entry, Rows, encode
+from quorate.objects.rows import SHAPE, ChangedRows, Entry, Rows, encode
 from quorate.objects.surroundings import has_feature, surround
 from quorate.objects.values import codec, typed
 from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, type_of

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
+from quorate.objects.builtin_methods import EVERY, OF_SERVICE, SWITCH
 from quorate.objects.calls import (
     JSON_SUFFIX,
     WITH_TYPES,
@@ -22,7 +23,6 @@ from quorate.objects.calls import (
     decode_answer,
     decode_calls,
 )
-from quorate.objects.classes import EVERY, OF_SERVICE, SWITCH
 from quorate.objects.deliveries import GIVE_BACK
 from quorate.objects.idempotency import read_keyed
 from quorate.objects.inspection import OF_NO_CLASS, SCHEMAS, SHOW

@@ -9,9 +9,8 @@ from typing import Final
 
 import msgspec
 
+from quorate.objects.builtin_methods import SWITCH, arguments_of_service
 from quorate.objects.calls import decode_calls
-from quorate.objects.classes import SWITCH
-from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.idempotency import without_key
 
 _VERSION: Final = re.compile("[0-9a-f]{16}")
@@ -24,4 +23,4 @@ def versions_named_in(operation: bytes) -> Iterator[str]:
     with suppress(msgspec.DecodeError, TypeError, ValueError, RecursionError):  # the service refuses it too
         for call in decode_calls(without_key(operation)):
             if call.method == SWITCH:
-                yield from filter(_VERSION.fullmatch, OF_SERVICE[SWITCH].read_arguments(call.arguments))
+                yield from filter(_VERSION.fullmatch, arguments_of_service(call))

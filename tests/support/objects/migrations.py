@@ -9,8 +9,8 @@ import pytest
 
 from quorate.core.ports import Context
 from quorate.lab.sim.disk import leaves_of
+from quorate.objects.builtin_methods import SWITCH
 from quorate.objects.calls import decode_answer, encode_plain
-from quorate.objects.classes import SWITCH
 from quorate.objects.code.versions import stage
 from quorate.objects.evolution.migrations import read_catalogue
 from quorate.objects.evolution.plan import plan_upgrade

@@ -9,8 +9,9 @@ from typing import Any
 import quorate
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
+from quorate.objects.builtin_methods import NAMES
 from quorate.objects.calls import Returned, decode_answer
-from quorate.objects.classes import NAMES, kind_of
+from quorate.objects.classes import kind_of
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.json_calls import NO_CLASSES, describe_error, encode_call
 from quorate.objects.opened import call_of_all, deletion, open_object, perform

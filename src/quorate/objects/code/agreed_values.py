@@ -26,7 +26,7 @@ from quorate.objects.values import judged
 
 _EXEMPT: Final = (
     *("importlib.", "_frozen_importlib.", "logging.", "tempfile.", "weakref.", "bdb."),
-    *("quorate.objects.code.versions.", "quorate.objects.values.validation."),
+    *("quorate.objects.code.versions.", "quorate.legacy.validation."),
 )
 """Modules whose work, with all that they call, sees the machine's values. It depends on caches and log levels, which
 differ between replicas, so it must neither fail a call nor use up a random number."""
@@ -34,7 +34,7 @@ _WAITING: Final = frozenset(
     {"threading", "queue", "subprocess", "selectors", "socket", "asyncio", "concurrent", "multiprocessing"}
 )
 """Packages that see the machine's values themselves. Their timeouts would never end by a clock that stands still."""
-_RUNNERS: Final = ("quorate.objects.", "quorate.contract.nesting.")
+_RUNNERS: Final = ("quorate.objects.", "quorate.legacy.", "quorate.contract.nesting.")
 """The modules that call users' code."""
 _CLASSES: Final = [cls for cls in datetime.__mro__ if cls.__module__ == "datetime"]
 """The real `datetime` and `date`, even while freezegun replaces these names."""
@@ -175,7 +175,7 @@ def _attribute_patches() -> Iterator[AttributePatch]:
 
 
 def _bind_late(descriptor: Any) -> Function:
-    """`objects.values.validation` sees the call of a built-in class method, but not that of its descriptor."""
+    """`legacy.validation` sees the call of a built-in class method, but not that of its descriptor."""
     return lambda cls, /, *arguments, **named: descriptor.__get__(None, cls)(*arguments, **named)
 
 

@@ -11,15 +11,15 @@ from quorate.contract.tracking import EVERYTHING
 from quorate.core.ports import Context
 from quorate.errors import NotReady
 from quorate.objects import timers
+from quorate.objects.builtin_methods import VERSION, arguments_of_service
 from quorate.objects.calls import (
     Call,
 )
-from quorate.objects.classes import VERSION, Kind
+from quorate.objects.classes import Kind
 from quorate.objects.code.environment import set_portable
 from quorate.objects.code.versions import Versions
 from quorate.objects.evolution.losses import losses_of_upgrade
 from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
-from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.leases import ABANDONED
 from quorate.objects.permissions import names_caller
 from quorate.objects.rows import ChangedRows
@@ -136,7 +136,7 @@ class ActiveVersion:
 
     def call(self, call: Call, context: Context, rows: ChangedRows, authority: Authority) -> str | None:
         """Execute a service-level call: return the active code version, or activate another."""
-        arguments = OF_SERVICE[call.method].read_arguments(call.arguments)
+        arguments = arguments_of_service(call)
         if call.method == VERSION:
             return self.version
         if not context.is_administrator:

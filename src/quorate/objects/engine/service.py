@@ -10,7 +10,7 @@ from contextlib import suppress
 from functools import partial
 from random import Random
 from traceback import format_exception_only
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 from zlib import crc32
 
 import msgspec
@@ -27,6 +27,7 @@ from quorate.errors import ConfigurationError, KeyReused, NotReady, TooManyKeys
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
 from quorate.objects import leases, lock_queues, outcomes, timers
+from quorate.objects.builtin_methods import OF_SERVICE
 from quorate.objects.calls import (
     WITH_TYPES,
     Call,
@@ -50,8 +51,6 @@ from quorate.objects.evolution.migrations import CATALOGUE, read_catalogue
 from quorate.objects.evolution.outdated import is_outdated
 from quorate.objects.exceptions import write_exception
 from quorate.objects.execution import ROW_WORK, Execution, method_of
-from quorate.objects.format_2 import execution as format_2
-from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.growth import no_space, outgrows, refuse_growth
 from quorate.objects.idempotency import Keyed, read_keyed, with_key
 from quorate.objects.naming import targets_of
@@ -70,7 +69,7 @@ _DRAWS: Final = b"\0random"
 """Table key of the random draw counter. It cannot collide with an object's key."""
 
 
-class ObjectsService(TableService, format_2.NoLaterFeatures):
+class ObjectsService(TableService):
     """A service that hosts replicated objects of the given classes."""
 
     def __init__(self, kinds: dict[str, Kind], versions: Versions | None = None) -> None:
@@ -201,7 +200,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                 if call.method in OF_SERVICE:
                     value = encode(self.active.call(call, context, rows, self.authority))
                 elif execution is None:
-                    value = format_2.run(self.active.kinds, call, context, rows)
+                    value = self._run_in_format_2(call, context, rows)
                 else:
                     value = execution.call(call, has_types=has_types)
                 values.append(msgspec.Raw(value))
@@ -389,7 +388,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             if is_single and (calls[1].kind, calls[1].method) in self._read_methods:
                 return True
             if state_format < features.TYPED_CLASSES:
-                find: Any = partial(format_2.method_of, self.active.kinds)
+                find: Any = self._method_in_format_2
             else:
                 known = self.active.served if self.active.confirmed_format >= features.TYPED_CLASSES else None
                 served = known or self.active.serve(ChangedRows(self.table), state_format)
@@ -460,6 +459,24 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """Record *version* in the state as the active one."""
         self.table.put(VERSION_KEY, version)
         self.active.forget()
+
+    def _run_in_format_2(self, call: Call, context: Context, rows: ChangedRows) -> bytes:
+        from quorate.legacy.format_2.execution import run
+
+        return run(self.active.kinds, call, context, rows)
+
+    def _method_in_format_2(self, call: Call) -> tuple[Any, Any]:
+        from quorate.legacy.format_2.execution import method_of
+
+        return method_of(self.active.kinds, call)
+
+    def _refuse_in_format_2(self, *_: Any, **__: Any) -> NoReturn:
+        raise NotImplementedError(
+            "other objects and timers need format 3 of the replicated state: run `quorate upgrade`"
+        )
+
+    # In format 2 the service is the `surroundings.Host` of a method.
+    open = name_of = set_timer = cancel_timer = _refuse_in_format_2
 
 
 def _log_timer_failure(title: str, error: Exception) -> None:

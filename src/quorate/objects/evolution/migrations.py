@@ -23,7 +23,6 @@ from quorate.objects.evolution.fingerprints import LABEL, digest_of_code
 from quorate.objects.evolution.moves import homes_after, renamed_after
 from quorate.objects.evolution.near_misses import misplaced, near_misses
 from quorate.objects.evolution.record_changes import enums_in
-from quorate.objects.format_2.classes import shape_of
 from quorate.objects.values.codec import write
 from quorate.objects.values.hints import Either, Type, classes_of, record_of
 from quorate.objects.values.instances import layout_of
@@ -301,6 +300,8 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
             migrations.append(found := Migration(target, name, history.shapes.get(target, 0), shapes[target]))
             found.replaced = history.declared
         if is_of_format_2 and not target:
+            from quorate.legacy.format_2.classes import shape_of
+
             found.of_format_2 = shape_of(kind.hints), list(kind.fields) if _records_in(kind, kind.fields) else None
         own.append(found)
     if len(migrations) > known:

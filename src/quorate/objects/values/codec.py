@@ -38,7 +38,6 @@ from quorate.objects.values.instances import (
 from quorate.objects.values.renamed_fields import has_renamed_field
 from quorate.objects.values.scopes import Scope
 from quorate.objects.values.texts import has_text_form
-from quorate.objects.values.validation import validate
 
 DEPTH_MAX: Final = 200
 """Maximum nesting depth. An instance or a set counts twice, as decoding it takes twice as many frames. Python's own
@@ -179,6 +178,8 @@ def read_arguments(
     reader = _Reader(scope, _REPEATED_MAX, refuses_renames=is_strict, records=records if validates else None)
     value = reader.read(written)
     if records := [one for one in records if one.layout.validate is not None]:
+        from quorate.legacy.validation import validate
+
         for record in records:
             check_record(record if is_strict else record._replace(missing=[]), validate)
         value = _Reader(scope).read(written)

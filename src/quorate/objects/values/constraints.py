@@ -44,7 +44,6 @@ from quorate.objects.values.judged import (
 )
 from quorate.objects.values.records import init_variables_of, input_names, is_model, is_root_model, post_init_of
 from quorate.objects.values.scopes import Scope
-from quorate.objects.values.validation import fails_on_its_own
 from quorate.objects.values.validators import Limit, Validator, checks_more_than_types
 from quorate.objects.values.violations import is_no_worse
 
@@ -313,6 +312,14 @@ def _field_of(make: Callable[[], Any], name: str) -> Any:
 
 def _validate_attribute(field: Any, made: Any) -> None:
     field.validator(made, field, getattr(made, field.name))
+
+
+def fails_on_its_own(layout: Layout) -> TypeError:
+    """The error for a check that expects its input in another form than it leaves it in."""
+    return TypeError(
+        f"replicas check a {layout.name} again, and its `__post_init__` or a validator fails on what it has made "
+        "itself: let it accept that"
+    )
 
 
 def _accepts(validate: Callable[[Any], None], made: Any) -> bool:

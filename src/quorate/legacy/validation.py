@@ -14,6 +14,7 @@ from contextlib import suppress
 from traceback import walk_stack
 from typing import Any, Final
 
+from quorate.objects.values.constraints import fails_on_its_own
 from quorate.objects.values.instances import Layout
 from quorate.objects.values.records import is_model
 
@@ -49,14 +50,6 @@ def validate(layout: Layout, made: Any, missing: Collection[str]) -> Any:
         error.add_note(f"replicas check a {layout.name} again: let its constructor accept what it has made itself")
         raise
     return results[-1]
-
-
-def fails_on_its_own(layout: Layout) -> TypeError:
-    """The error for a check that expects its input in another form than it leaves it in."""
-    return TypeError(
-        f"replicas check a {layout.name} again, and its `__post_init__` or a validator fails on what it has made "
-        "itself: let it accept that"
-    )
 
 
 def _run_while_deterministic(check: Callable[[Any], object], made: Any) -> None:

@@ -3,28 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Final, NoReturn
 
 from quorate.core.ports import Context
+from quorate.legacy.format_2.classes import EVERY, Kind, Method, in_format_2
+from quorate.legacy.format_2.containers import Map
 from quorate.objects import classes
+from quorate.objects.builtin_methods import DELETE, FIELDS, NAMES
 from quorate.objects.calls import Call, encode
-from quorate.objects.classes import DELETE, FIELDS, NAMES
-from quorate.objects.format_2.classes import EVERY, Kind, Method, in_format_2
-from quorate.objects.format_2.containers import Map
 from quorate.objects.methods import finish
 from quorate.objects.names import NAMES_MAX
 from quorate.objects.rows import ChangedRows
-
-_NOT_YET: Final = "other objects and timers need format 3 of the replicated state: run `quorate upgrade`"
-
-
-class NoLaterFeatures:
-    """The part of a `surroundings.Host` that came with format 3."""
-
-    def _refuse(self, *_: Any, **__: Any) -> NoReturn:
-        raise NotImplementedError(_NOT_YET)
-
-    open = name_of = set_timer = cancel_timer = _refuse
 
 
 def method_of(kinds: Mapping[str, classes.Kind], call: Call) -> tuple[Kind, Method]:

@@ -21,18 +21,15 @@ from typing import (
 import msgspec
 from msgspec.structs import astuple
 
-from quorate.objects import classes
+from quorate.legacy.format_2 import batteries, containers
+from quorate.legacy.format_2.containers import Container
+from quorate.objects import builtin_methods, classes
 from quorate.objects.calls import PLAIN, encode, encode_all, encode_plain
 from quorate.objects.containers import Log, Map
-from quorate.objects.format_2 import batteries, containers
-from quorate.objects.format_2.containers import Container
 from quorate.objects.methods import READS, served_parameters
-from quorate.objects.rows import Rows
+from quorate.objects.rows import SHAPE, Rows
 
 _CONTAINERS: Final[dict[type, type[Container]]] = {Map: containers.Map, Log: containers.Log}
-
-SHAPE: Final = ""
-"""The name under which an object's row says which version of the class wrote it. No field has it."""
 
 
 class Method:
@@ -258,7 +255,4 @@ def in_format_2(kind: classes.Kind) -> Kind:
     return found
 
 
-EVERY: Final = {name: Method(method.owner, name[1:], method.function) for name, method in classes.EVERY.items()}
-OF_SERVICE: Final = {
-    name: Method(method.owner, name[1:], method.function) for name, method in classes.OF_SERVICE.items()
-}
+EVERY: Final = {name: Method(method.owner, name[1:], method.function) for name, method in builtin_methods.EVERY.items()}
