@@ -28,7 +28,7 @@ WITH_LOWEST_VERSIONS := $(patsubst %,tests/%.py,cli/test_commands monitor/test_e
 ALL_OBJECTS := tests/objects --ignore tests/objects/test_types.py \
   --deselect tests/objects/code/test_imported_modules.py::test_a_backup_of_folders \
   --deselect tests/objects/like_python/test_generated_programs.py::test_a_fault_is_noticed
-COSTLY_OBJECTS := tests/objects/evolution tests/objects/like_python/test_generated_programs.py
+COSTLY_OBJECTS := tests/objects/schema tests/objects/like_python/test_generated_programs.py
 on_python = $(LOCKED) tools/other_python.sh $(VENV) $(1) -m 'not long' --quiet $(ON_OTHER_PYTHONS) $(2)
 LOCKED := PIP_CONSTRAINT=requirements.lock PIP_BUILD_CONSTRAINT=requirements.lock
 SHELL := /bin/bash

@@ -14,7 +14,7 @@ from quorate.messages.protocol import Reply
 from quorate.messages.reads import ReadReply
 from quorate.net.cipher import LinkKeys
 from quorate.net.tls import Records
-from quorate.objects.direct import Plan, Request
+from quorate.objects.engine.direct import Plan, Request
 from quorate.state.table import Table as Table
 from quorate.storage.state_entries import Replay as Replay
 

@@ -21,7 +21,7 @@ import quorate
 from quorate import native
 from quorate.config import Settings
 from quorate.folders.folder import ClusterFolder, create_cluster
-from quorate.objects.code import agreed_values, interception
+from quorate.objects.determinism import agreed_values, interception
 from support.deadlines import scaled
 
 pytest_plugins = ["support.tiers", "support.forking"]

@@ -12,10 +12,10 @@ import quorate
 from benchmarks.measurement import MeasurementFailed, Metric, Sample
 from benchmarks.rounds import Options, Rows, alternate
 from quorate.core.ports import Context
-from quorate.objects.calls import Returned, decode_answer
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.classes import kind_of
+from quorate.objects.engine.json_calls import encode_call
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.json_calls import encode_call
+from quorate.objects.wire.calls import Returned, decode_answer
 
 _SMALL: Final = 1000
 _CALLS: Final = 200

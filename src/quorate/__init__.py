@@ -49,11 +49,11 @@ if TYPE_CHECKING:
         TooManyKeys,
         WatchTimeout,
     )
-    from quorate.objects.classes import migration, reads, replicated
     from quorate.objects.containers import Log, Map, SortedMap
-    from quorate.objects.idempotency import once
-    from quorate.objects.opened import aio, call
-    from quorate.objects.permissions import allows, keeps
+    from quorate.objects.declaration.classes import migration, reads, replicated
+    from quorate.objects.engine.permissions import allows, keeps
+    from quorate.objects.proxy.idempotency import once
+    from quorate.objects.proxy.opened import aio, call
     from quorate.objects.surroundings import (
         call_at,
         call_later,
@@ -167,29 +167,29 @@ _MODULES = {
     "StoreService": "quorate.services.store",
     "Table": "quorate.state",
     "TableService": "quorate.services.table",
-    "aio": "quorate.objects.opened",
-    "call": "quorate.objects.opened",
+    "aio": "quorate.objects.proxy.opened",
+    "call": "quorate.objects.proxy.opened",
     "caller": "quorate.objects.surroundings",
     "caller_owner": "quorate.objects.surroundings",
-    "allows": "quorate.objects.permissions",
-    "keeps": "quorate.objects.permissions",
+    "allows": "quorate.objects.engine.permissions",
+    "keeps": "quorate.objects.engine.permissions",
     "connect": "quorate.client.aio",
     "connect_sync": "quorate.client.sync",
     "next_token": "quorate.objects.surroundings",
     "now": "quorate.objects.surroundings",
-    "once": "quorate.objects.idempotency",
+    "once": "quorate.objects.proxy.idempotency",
     "pretend": "quorate.objects.surroundings",
     "random": "quorate.objects.surroundings",
     "uuid": "quorate.objects.surroundings",
     "local_values": "quorate.objects.surroundings",
-    "reads": "quorate.objects.classes",
-    "replicated": "quorate.objects.classes",
+    "reads": "quorate.objects.declaration.classes",
+    "replicated": "quorate.objects.declaration.classes",
     "call_at": "quorate.objects.surroundings",
     "call_later": "quorate.objects.surroundings",
     "cancel_call": "quorate.objects.surroundings",
     "name_of": "quorate.objects.surroundings",
     "open_object": "quorate.objects.surroundings",
-    "migration": "quorate.objects.classes",
+    "migration": "quorate.objects.declaration.classes",
     "timeout": "quorate.client.timeouts",
     "Receipt": "quorate.proofs.receipt",
     "VerifiedReceipt": "quorate.proofs.verification",

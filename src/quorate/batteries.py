@@ -9,7 +9,7 @@ renews a lease, runs in the client: see `quorate.blocking`.
 
 Leases and visibility timeouts expire by the agreed time of the replicas. The clocks of the clients do not matter. A
 timer ends each of them, so that watches hear of it. A timer may run late, so methods that grant or confirm something
-look at the time themselves. After an outage, they get a grace period (`objects.leases`).
+look at the time themselves. After an outage, they get a grace period (`objects.coordination.leases`).
 
 While a cluster has state format 1 or 2, `legacy.format_2.batteries` runs in place of the classes with timers. So what
 it has stored has no timer, and gets one with the first call that may change it. `Dict`, `Set` and `Counter` run in all
@@ -27,13 +27,20 @@ from typing import Generic, TypeVar
 import quorate
 from quorate.blocking import Leased, in_steps, of_client, or_else, sent_as, span_of, waits, without_last_parameter
 from quorate.client.steps import Steps
-from quorate.objects.calls import stands_for
-from quorate.objects.classes import Token
-from quorate.objects.deliveries import Delivering, has_expired, refuse_undeliverable
-from quorate.objects.leases import call_at_expiry, has_grace, is_abandoned, is_running, move_permit_timer, permit_timer
-from quorate.objects.lock_queues import leave_queue, waiters_ahead
-from quorate.objects.opened import AsStored, method_of, watched_as, without_types
+from quorate.objects.coordination.deliveries import Delivering, has_expired, refuse_undeliverable
+from quorate.objects.coordination.leases import (
+    call_at_expiry,
+    has_grace,
+    is_abandoned,
+    is_running,
+    move_permit_timer,
+    permit_timer,
+)
+from quorate.objects.coordination.lock_queues import leave_queue, waiters_ahead
+from quorate.objects.declaration.classes import Token
+from quorate.objects.proxy.opened import AsStored, method_of, watched_as, without_types
 from quorate.objects.surroundings import time_offset
+from quorate.objects.wire.calls import stands_for
 
 K = TypeVar("K")
 V = TypeVar("V")

@@ -26,9 +26,9 @@ from quorate.client.local_queue import local_queue
 from quorate.client.steps import Admission, BestEffort, Steps, Wait, clock_of, monotonic, run_steps, run_steps_later
 from quorate.client.timeouts import INVOKE_SECONDS, Default, checked, seconds_left, timeout
 from quorate.errors import LeaseLost, RequestFailed, WatchTimeout
-from quorate.objects.lock_queues import TICKET_BITS, Queued
-from quorate.objects.methods import CLIENT_PARAMETER
-from quorate.objects.opened import (
+from quorate.objects.coordination.lock_queues import TICKET_BITS, Queued
+from quorate.objects.declaration.methods import CLIENT_PARAMETER
+from quorate.objects.proxy.opened import (
     IN_CLIENT,
     InClient,
     Pending,

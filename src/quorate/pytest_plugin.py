@@ -44,7 +44,7 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 
 def pytest_runtest_teardown() -> None:
     """Restore the standard library, which stays patched if a test has run a service without the fixture."""
-    if (module := sys.modules.get("quorate.objects.code.agreed_values")) is not None:
+    if (module := sys.modules.get("quorate.objects.determinism.agreed_values")) is not None:
         module.PATCHES.remove()
 
 

@@ -42,22 +42,22 @@ from quorate.messages.access import STATE_FORMAT, Grant
 from quorate.messages.codec import encode
 from quorate.messages.members import Member
 from quorate.messages.protocol import Request
-from quorate.objects.checks.declarations import unsupported_annotations
-from quorate.objects.classes import kind_of, kinds_in
-from quorate.objects.code.agreed_values import PATCHES
-from quorate.objects.code.environment import environment
+from quorate.objects.declaration.classes import kind_of, kinds_in
+from quorate.objects.declaration.methods import finish
+from quorate.objects.determinism.agreed_values import PATCHES
+from quorate.objects.determinism.environment import environment
+from quorate.objects.engine.declarations import unsupported_annotations
+from quorate.objects.engine.inspection import PAGE_DEFAULT, SHOW
 from quorate.objects.engine.service import ObjectsService, service_of
-from quorate.objects.inspection import PAGE_DEFAULT, SHOW
-from quorate.objects.methods import finish
-from quorate.objects.opened import (
+from quorate.objects.proxy.opened import (
     Pending,
     call_on,
     results_of,
     watched_call,
     written,
 )
-from quorate.objects.tracebacks import LocalAnswer
 from quorate.objects.values.forms import FORMS
+from quorate.objects.wire.tracebacks import LocalAnswer
 from quorate.proofs.receipt import Claim, Receipt, Signed, digests_of, statement
 from quorate.services.double_execution import Step, find_differences
 from quorate.services.loading import with_settings

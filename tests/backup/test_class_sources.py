@@ -11,11 +11,11 @@ from quorate.backup.supplement import Supplement
 from quorate.backup.verification import may_sign, open_backup
 from quorate.messages.access import AddClient, Grant, RequireApprovals
 from quorate.messages.history import SOURCES
-from quorate.objects.builtin_methods import SWITCH
-from quorate.objects.calls import Call, encode, encode_plain
 from quorate.objects.code.archive import IMPORTS_END, NO_IMPORTS, version_of
 from quorate.objects.code.sources import join
 from quorate.objects.code.versions import stage
+from quorate.objects.declaration.builtin_methods import SWITCH
+from quorate.objects.wire.calls import Call, encode, encode_plain
 from support.core.group import key_pair
 from support.core.history import Shop
 

@@ -19,8 +19,8 @@ from quorate.errors import ConfigurationError
 from quorate.folders.folder import load_replica
 from quorate.messages.access import RevokeClient
 from quorate.messages.history import HISTORY, Interval
-from quorate.objects.idempotency import with_key
-from quorate.objects.json_calls import encode_call
+from quorate.objects.engine.json_calls import encode_call
+from quorate.objects.proxy.idempotency import with_key
 from quorate.redis.text import format_command
 from quorate.services.counter import CounterService
 from support.core.history import Shop

@@ -10,8 +10,8 @@ from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Call
 from quorate.files.protocol.calls import encode_call as encode_file_call
 from quorate.folders.folder import load_replica
-from quorate.objects.json_calls import encode_call
-from quorate.objects.lock_queues import TICKET, WAIT
+from quorate.objects.coordination.lock_queues import TICKET, WAIT
+from quorate.objects.engine.json_calls import encode_call
 from quorate.proofs.readable import describe_exchange
 from quorate.redis.engine.operation import Pipeline, Waiting, encode_command, encode_operation
 from quorate.runtime.disk.durability import find

@@ -17,9 +17,9 @@ from quorate.errors import ConfigurationError
 from quorate.messages.protocol import Checkpoint
 from quorate.messages.records import Forget
 from quorate.messages.tree import NodeKind
-from quorate.objects.calls import Call, encode
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.classes import kind_of
 from quorate.objects.engine.service import service_of
+from quorate.objects.wire.calls import Call, encode
 from quorate.redis.engine import RedisService
 from support.core.group import Group
 from support.core.redis_group import operation

@@ -13,9 +13,9 @@ from quorate.core.ports import Context
 from quorate.core.replica import Replica
 from quorate.files import tools as files
 from quorate.files.engine.service import FileService
-from quorate.objects.calls import Call, encode
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.classes import kind_of
 from quorate.objects.engine.service import ObjectsService
+from quorate.objects.wire.calls import Call, encode
 from quorate.redis.engine import RedisService
 from quorate.services.conformance.plan import Plan, Step
 from quorate.services.conformance.trial import Trial

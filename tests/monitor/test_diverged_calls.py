@@ -14,7 +14,7 @@ from quorate.messages.access import STATE_FORMAT
 from quorate.messages.batch_report import BatchReport, CallReport, Output
 from quorate.monitor.answers import Answer
 from quorate.monitor.divergence import BATCHES_MAX, Divergence, compare_answers, differing_batches, distinct, name_call
-from quorate.objects.calls import WITH_TYPES, Call, encode_plain
+from quorate.objects.wire.calls import WITH_TYPES, Call, encode_plain
 from quorate.runtime.divergence.recorder import CallLog, attach_call_log
 from quorate.runtime.divergence.reports import Reporter, title_of
 from quorate.runtime.logged_service import LoggedService

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.objects.served import Served
+from quorate.objects.engine.served import Served
 from support.objects.migrations import Bank
 from support.objects.replica import Replica
 

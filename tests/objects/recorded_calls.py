@@ -9,9 +9,9 @@ import msgspec
 
 from quorate import batteries
 from quorate.core.ports import Context
-from quorate.objects.calls import Call
-from quorate.objects.classes import kinds_in
+from quorate.objects.declaration.classes import kinds_in
 from quorate.objects.engine.service import ObjectsService
+from quorate.objects.wire.calls import Call
 
 METHODS = {
     "Lock": ["acquire s", "acquire s", "renew n s", "release n", "available", "hold", "acquire s n", "__enter__"],

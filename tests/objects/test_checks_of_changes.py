@@ -15,7 +15,7 @@ import pytest
 
 import quorate
 from objects.test_declared_checks import DAY, HEAD, TOMORROW, YESTERDAY, replica_of
-from quorate.objects.values.judged import watch_constructor
+from quorate.objects.validation.judged import watch_constructor
 from support.objects.replica import call_json
 
 Field, PositiveInt, Count = pydantic.Field, pydantic.PositiveInt, pydantic.NonNegativeInt

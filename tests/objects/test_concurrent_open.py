@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from random import Random
 
 import quorate
-from quorate.objects.classes import kind_of
-from quorate.objects.opened import open_object
+from quorate.objects.declaration.classes import kind_of
+from quorate.objects.proxy.opened import open_object
 
 
 @dataclass

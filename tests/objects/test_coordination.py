@@ -15,7 +15,7 @@ import pytest
 import quorate
 from quorate.legacy.format_2.classes import Method as Format2Method
 from quorate.messages.access import STATE_FORMAT
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.classes import kind_of
 from quorate.testing import LocalCluster
 from support.objects.coordination_model import Worker, judge
 from support.samples import short_and_long

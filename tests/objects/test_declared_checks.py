@@ -17,8 +17,8 @@ import pytest
 
 import quorate
 from quorate.cli.check import warnings_of
-from quorate.objects.checks.declarations import unsupported_annotations
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.classes import kind_of
+from quorate.objects.engine.declarations import unsupported_annotations
 from quorate.testing import LocalCluster
 from support.objects.replica import Replica, call_json
 

@@ -12,11 +12,11 @@ import pytest
 
 import quorate
 from quorate.core.ports import Context
-from quorate.objects.builtin_methods import DELETE, FIELDS
-from quorate.objects.calls import WITH_TYPES, Call, encode_plain
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.builtin_methods import DELETE, FIELDS
+from quorate.objects.declaration.classes import kind_of
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.values import codec
+from quorate.objects.wire.calls import WITH_TYPES, Call, encode_plain
 from support.needs import needs_native
 
 pytestmark = needs_native

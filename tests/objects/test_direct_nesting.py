@@ -1,4 +1,5 @@
-"""GUARD-5: a user's code has the same recursion limit on the fast path as in `objects.execution`, wherever it runs."""
+"""GUARD-5: a user's code has the same recursion limit on the fast path as in `objects.engine.execution`, wherever it
+runs."""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -10,11 +11,11 @@ import pytest
 import quorate
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
-from quorate.objects.calls import WITH_TYPES, Call, RaisedWithTypes, decode_answer, encode_plain
-from quorate.objects.checks.module_values import ModuleValues
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.classes import kind_of
+from quorate.objects.determinism.module_values import ModuleValues
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.values import codec
+from quorate.objects.wire.calls import WITH_TYPES, Call, RaisedWithTypes, decode_answer, encode_plain
 from support.needs import needs_native
 
 pytestmark = needs_native

@@ -1,4 +1,4 @@
-"""The fast path against `objects.execution`: equal answers, rows and charges, however calls are grouped."""
+"""The fast path against `objects.engine.execution`: equal answers, rows and charges, however calls are grouped."""
 
 import decimal
 import gc
@@ -19,13 +19,13 @@ import quorate
 from objects.test_declared_checks import replica_of
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
-from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, decode_answer, encode_plain
-from quorate.objects.checks.module_values import ModuleValues
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.classes import kind_of
+from quorate.objects.determinism.module_values import ModuleValues
+from quorate.objects.engine.output import OUTPUT
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.output import OUTPUT
 from quorate.objects.surroundings import current_surroundings
 from quorate.objects.values import codec
+from quorate.objects.wire.calls import WITH_TYPES, Call, ReturnedWithTypes, decode_answer, encode_plain
 from support.needs import needs_native
 from support.samples import crossed
 

@@ -16,8 +16,8 @@ import pytest
 
 import quorate
 from quorate.admin.object_export import Export
-from quorate.objects.inspection import SHOW
-from quorate.objects.json_calls import encode_call
+from quorate.objects.engine.inspection import SHOW
+from quorate.objects.engine.json_calls import encode_call
 from quorate.testing import LocalCluster
 
 

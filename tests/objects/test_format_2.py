@@ -22,14 +22,14 @@ import quorate
 from objects import shop
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
-from quorate.objects.calls import decode_answer
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.classes import kind_of
 from quorate.objects.engine.active_version import VERSION_KEY
+from quorate.objects.engine.losses import losses_of_upgrade
+from quorate.objects.engine.served import Served
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.evolution.losses import losses_of_upgrade
-from quorate.objects.evolution.migrations import Catalogue, updated
 from quorate.objects.rows import MemoryRows
-from quorate.objects.served import Served
+from quorate.objects.schema.migrations import Catalogue, updated
+from quorate.objects.wire.calls import decode_answer
 from support.objects.old_client import fall_back_to_untyped, send_untyped
 from support.objects.replica import Replica
 
@@ -192,7 +192,7 @@ def test_what_came_later_names_the_remedy():
 def test_sets_in_all_classes_are_written_alike_by_every_process():
     code = """
 import collections, typing
-from quorate.objects.calls import encode
+from quorate.objects.wire.calls import encode
 names = set("abcdefg")
 class Names(list): pass
 class Roles(frozenset): pass

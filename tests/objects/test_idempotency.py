@@ -17,12 +17,12 @@ from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.http.requests import read_post
 from quorate.messages.access import Grant
-from quorate.objects import outcomes
-from quorate.objects.calls import Returned, decode_answer
+from quorate.objects.engine import outcomes
+from quorate.objects.engine.json_calls import encode_call
+from quorate.objects.engine.naming import targets_of
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.idempotency import KEYED, with_key
-from quorate.objects.json_calls import encode_call
-from quorate.objects.naming import targets_of
+from quorate.objects.proxy.idempotency import KEYED, with_key
+from quorate.objects.wire.calls import Returned, decode_answer
 from quorate.proofs.readable import describe_exchange
 from quorate.services.loading import with_settings
 from quorate.testing import LocalCluster

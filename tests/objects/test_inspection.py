@@ -14,14 +14,14 @@ import quorate
 from quorate.cli.objects import _call, _parse
 from quorate.core.ports import Context
 from quorate.legacy.words import bind_words
-from quorate.objects import inspection
-from quorate.objects.calls import Returned, decode_answer, decode_calls, encode_plain
-from quorate.objects.classes import kind_of
-from quorate.objects.inspection import CLASSES, SHOW
+from quorate.objects.declaration.classes import kind_of
+from quorate.objects.engine import inspection
+from quorate.objects.engine.inspection import CLASSES, SHOW
+from quorate.objects.engine.words import WORDS
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_text
 from quorate.objects.values.scopes import Scope
-from quorate.objects.words import WORDS
+from quorate.objects.wire.calls import Returned, decode_answer, decode_calls, encode_plain
 
 EXACT = Decimal("1.123456789012345670")
 WHOLE = {"field": None, "cursor": None, "limit": 20}

@@ -16,10 +16,10 @@ import pytest
 
 import quorate
 from quorate.cli.objects import _parse
-from quorate.objects.calls import Returned, decode_answer
-from quorate.objects.json_calls import NO_CLASSES, describe_error, encode_call
+from quorate.objects.engine.json_calls import NO_CLASSES, describe_error, encode_call
+from quorate.objects.engine.words import WORDS
 from quorate.objects.values import codec
-from quorate.objects.words import WORDS
+from quorate.objects.wire.calls import Returned, decode_answer
 from support.objects.replica import Replica
 
 Swapped = Enum("Swapped", {"A": "B", "B": "A"})

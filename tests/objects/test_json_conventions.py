@@ -13,10 +13,10 @@ import pytest
 from typing_extensions import TypedDict  # pydantic needs it before Python 3.12
 
 import quorate
-from quorate.objects.calls import Returned, decode_answer
-from quorate.objects.json_calls import NO_CLASSES, READ_ONLY, describe_error, encode_call
+from quorate.objects.engine.json_calls import NO_CLASSES, READ_ONLY, describe_error, encode_call
+from quorate.objects.engine.words import WORDS, parse_word
 from quorate.objects.values import codec
-from quorate.objects.words import WORDS, parse_word
+from quorate.objects.wire.calls import Returned, decode_answer
 from support.objects.replica import Replica
 
 Kind = Enum("Kind", {"WHEEL": "wheel"})

@@ -7,9 +7,9 @@ import pytest
 
 import quorate
 from quorate.core.ports import Context
-from quorate.objects.calls import Call, Raised, decode_answer, encode
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.classes import kind_of
 from quorate.objects.engine.service import ObjectsService
+from quorate.objects.wire.calls import Call, Raised, decode_answer, encode
 
 CONTEXT = Context(b"c" * 32, 1, bytes(32), 1)
 

@@ -9,7 +9,7 @@ import pytest
 import quorate
 from quorate import waiters
 from quorate.client.local_queue import local_queue
-from quorate.objects.opened import WithTicket, wait_call
+from quorate.objects.proxy.opened import WithTicket, wait_call
 from quorate.testing import LocalCluster
 from support.objects.old_client import fall_back_to_untyped
 

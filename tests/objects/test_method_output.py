@@ -9,7 +9,7 @@ import pytest
 
 from quorate.admin.merged_output import MergedOutput
 from quorate.core.ports import Context
-from quorate.objects.output import LINE_MAX, OUTPUT, QUERY_LINES_MAX, Line, MethodOutput
+from quorate.objects.engine.output import LINE_MAX, OUTPUT, QUERY_LINES_MAX, Line, MethodOutput
 from quorate.runtime.method_output import MethodStream
 
 

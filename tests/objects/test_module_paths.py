@@ -72,10 +72,9 @@ def test_every_exception_of_the_package_has_a_pinned_path():
     classes = {value for module in modules for value in vars(module).values() if isinstance(value, type)}
     paths = {f"{cls.__module__}.{cls.__name__}" for cls in classes if issubclass(cls, BaseException)}
     assert {path for path in paths if path.startswith("quorate.objects.")} == {
-        "quorate.objects.direct._NeedsPython",
+        "quorate.objects.engine.direct._NeedsPython",  # it never leaves the fast path
         "quorate.objects.hints.Misfit",
         "quorate.objects.model_input._LostClass",
-        "quorate.objects.validation._WouldDiffer",
         "quorate.objects.values.typed._Unsupported",  # it never leaves its module
     }
 

@@ -13,7 +13,7 @@ import pytest
 
 import quorate
 from objects.bank import Account, Careless, Entry, Overdrawn
-from quorate.objects.calls import encode
+from quorate.objects.wire.calls import encode
 from quorate.services.conformance import assert_conforms
 
 
@@ -103,7 +103,8 @@ def test_random_numbers_differ_from_call_to_call(replica_of: Callable[..., Any])
 
 
 def test_sets_are_written_alike_by_every_process() -> None:
-    code = "from quorate.objects.calls import encode; print(encode([{'a', 'b', 'c', 1, b'x'}, {1: {'p', 'q'}}]).hex())"
+    code = "from quorate.objects.wire.calls import encode; "
+    code += "print(encode([{'a', 'b', 'c', 1, b'x'}, {1: {'p', 'q'}}]).hex())"
     seen = {
         subprocess.run(
             [sys.executable, "-c", code], env={"PYTHONHASHSEED": seed}, capture_output=True, text=True, check=True

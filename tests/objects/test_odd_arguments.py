@@ -12,9 +12,9 @@ import pytest
 from msgspec.msgpack import Ext
 
 import quorate
-from quorate.objects.calls import WITH_TYPES, Call, encode_plain
 from quorate.objects.values import codec
 from quorate.objects.values.hints import type_of
+from quorate.objects.wire.calls import WITH_TYPES, Call, encode_plain
 from support.objects.replica import Replica
 
 

@@ -8,7 +8,7 @@ from typing import ClassVar
 import pytest
 
 import quorate
-from quorate.objects.checks.determinism import examine
+from quorate.objects.determinism.static_analysis import examine
 from support.objects.migrations import HEAD
 
 

@@ -63,7 +63,7 @@ def test_a_dead_holder_gets_one_grace_period(cluster, cls, wait):
 
 @pytest.mark.parametrize("cls", NAMES)
 def test_a_lease_is_kept_while_its_timer_waits_behind_others(cluster, cls, monkeypatch):
-    monkeypatch.setattr("quorate.objects.timers.TIMERS_PER_TICK", 1)
+    monkeypatch.setattr("quorate.objects.storage.timers.TIMERS_PER_TICK", 1)
     leases = [Lease(cluster, cls, name) for name in "abcdef"]
     outage(cluster, 40)
     assert not leases[-1].is_free()

@@ -6,7 +6,7 @@ import pytest
 
 import quorate
 from quorate.batteries import Grant, Taken
-from quorate.objects.opened import give_back_call, wait_call
+from quorate.objects.proxy.opened import give_back_call, wait_call
 from quorate.testing import LocalCluster
 
 

@@ -5,8 +5,8 @@ import textwrap
 import pytest
 
 import quorate
-from quorate.objects.calls import decode_answer
-from quorate.objects.opened import written
+from quorate.objects.proxy.opened import written
+from quorate.objects.wire.calls import decode_answer
 
 HEAD = """\
 import contextlib, functools, quorate

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 import pytest
 
 import quorate
-from quorate.objects.calls import encode_plain
-from quorate.objects.opened import watched_call, written
-from quorate.objects.permissions import names_caller
+from quorate.objects.engine.permissions import names_caller
+from quorate.objects.proxy.opened import watched_call, written
+from quorate.objects.wire.calls import encode_plain
 from support.objects.migrations import HEAD, Bank
 from support.objects.old_client import untyped
 

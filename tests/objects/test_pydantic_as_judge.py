@@ -18,7 +18,7 @@ import pytest
 from typing_extensions import TypedDict
 
 import quorate
-from quorate.objects.words import parse_word
+from quorate.objects.engine.words import parse_word
 from support.objects.replica import Replica, call_json
 
 Field = pydantic.Field

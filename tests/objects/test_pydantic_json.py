@@ -13,8 +13,8 @@ import pytest
 import typing_extensions as extensions
 
 import quorate
-from quorate.objects.json_calls import READ_ONLY
-from quorate.objects.words import WORDS, parse_word
+from quorate.objects.engine.json_calls import READ_ONLY
+from quorate.objects.engine.words import WORDS, parse_word
 from support.objects.replica import Replica, call_json
 
 BaseModel, Field, TypedDict = pydantic.BaseModel, pydantic.Field, extensions.TypedDict

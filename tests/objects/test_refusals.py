@@ -16,10 +16,10 @@ import pytest
 
 import quorate
 from quorate.core.ports import Context
-from quorate.objects.calls import decode_answer
-from quorate.objects.inspection import SHOW
-from quorate.objects.json_calls import READ_ONLY, describe_error, encode_call
-from quorate.objects.words import WORDS
+from quorate.objects.engine.inspection import SHOW
+from quorate.objects.engine.json_calls import READ_ONLY, describe_error, encode_call
+from quorate.objects.engine.words import WORDS
+from quorate.objects.wire.calls import decode_answer
 from support.objects.replica import Replica, call_json
 
 

@@ -14,7 +14,7 @@ import pytest
 
 import quorate
 from objects.test_declared_checks import TOMORROW, YESTERDAY, replica_of
-from quorate.objects.values.judged import watch_constructor
+from quorate.objects.validation.judged import watch_constructor
 
 
 @quorate.replicated

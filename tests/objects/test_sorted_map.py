@@ -12,7 +12,7 @@ from sortedcontainers import SortedDict
 import quorate
 from quorate.core.ports import Context
 from quorate.objects.containers import index, sorted_map
-from quorate.objects.evolution import indexing
+from quorate.objects.storage import indexing
 
 PLAIN = "m: quorate.Map[int, int] = quorate.Map()"
 SORTED = PLAIN.replace("Map", "SortedMap")

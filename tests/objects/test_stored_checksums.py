@@ -5,9 +5,9 @@ import pytest
 
 import quorate
 from quorate.core.ports import Context
-from quorate.objects.calls import Call, encode, encode_all
-from quorate.objects.classes import kinds_in
+from quorate.objects.declaration.classes import kinds_in
 from quorate.objects.engine.service import ObjectsService
+from quorate.objects.wire.calls import Call, encode, encode_all
 
 
 @quorate.replicated

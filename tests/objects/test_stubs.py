@@ -10,9 +10,9 @@ import msgspec
 import pytest
 
 import quorate
-from quorate.objects.calls import ReturnedWithTypes, encode_plain
-from quorate.objects.opened import open_object, perform
+from quorate.objects.proxy.opened import open_object, perform
 from quorate.objects.values import codec
+from quorate.objects.wire.calls import ReturnedWithTypes, encode_plain
 
 T = TypeVar("T")
 

@@ -12,9 +12,9 @@ from quorate.core.guard import Guard
 from quorate.core.penalties import CONCURRENT_CALLS, Penalties
 from quorate.core.ports import Context
 from quorate.messages.tree import NodeKind
-from quorate.objects import timers
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.rows import MemoryRows
+from quorate.objects.storage import timers
 from quorate.testing import LocalCluster
 from support.objects.replica import Replica
 

@@ -8,9 +8,9 @@ import pytest
 
 import quorate
 from quorate.core.ports import Context
-from quorate.objects.calls import RaisedWithTypes, decode_answer, encode_plain
-from quorate.objects.opened import written
-from quorate.objects.tracebacks import FRAMES_MAX
+from quorate.objects.proxy.opened import written
+from quorate.objects.wire.calls import RaisedWithTypes, decode_answer, encode_plain
+from quorate.objects.wire.tracebacks import FRAMES_MAX
 
 BODY = """
 count: int = 0

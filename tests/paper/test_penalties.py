@@ -9,9 +9,9 @@ from quorate.core.penalties import ALL_CALLS, FIRST_SUSPENSION, Penalties
 from quorate.messages.access import LiftPenalties, encode_access
 from quorate.messages.protocol import Outcome, Stuck
 from quorate.messages.skips import TICK, covers, share_of
-from quorate.objects.calls import JSON_SUFFIX
-from quorate.objects.idempotency import with_key
-from quorate.objects.json_calls import encode_call
+from quorate.objects.engine.json_calls import encode_call
+from quorate.objects.proxy.idempotency import with_key
+from quorate.objects.wire.calls import JSON_SUFFIX
 from quorate.redis import DESCRIPTION as REDIS
 from quorate.redis.engine import RedisService
 from quorate.services.loading import load_service

@@ -24,9 +24,9 @@ from quorate.cli.main import cli
 from quorate.files.protocol import calls as file_calls
 from quorate.files.protocol.operations import Write
 from quorate.folders.cluster_file import render_configuration
-from quorate.objects.calls import WITH_TYPES, Call, ReturnedWithTypes, encode_plain
+from quorate.objects.engine.words import WORDS
 from quorate.objects.values import codec
-from quorate.objects.words import WORDS
+from quorate.objects.wire.calls import WITH_TYPES, Call, ReturnedWithTypes, encode_plain
 from quorate.proofs import files
 from quorate.proofs.readable import describe_exchange, describe_operation
 from quorate.proofs.trust import oldest_fingerprint

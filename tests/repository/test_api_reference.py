@@ -11,7 +11,7 @@ import pytest
 
 import quorate
 from quorate import batteries, errors
-from quorate.objects.classes import kinds_in
+from quorate.objects.declaration.classes import kinds_in
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "reference" / "python.md").read_text()

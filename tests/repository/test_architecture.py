@@ -16,7 +16,7 @@ SOURCE = Path(__file__).parents[2] / "src" / "quorate"
 FILES = sorted(SOURCE.rglob("*.py"))
 
 SERVICE_BASES = ("services.registry", "services.table")
-INNER_PARTS = {"settings": "config", "objects.engine": "services", **dict.fromkeys(SERVICE_BASES, "services")}
+INNER_PARTS = {"settings": "config", "objects.engine": "objects", **dict.fromkeys(SERVICE_BASES, "services")}
 """Modules with rules of their own, and the part with which others may import them."""
 
 MAY_IMPORT: dict[str, set[str]] = {
@@ -210,13 +210,19 @@ MAY_IMPORT: dict[str, set[str]] = {
 COMMON = {"address", "contract", "exit_codes", "features", "host", "lease_grace", "units", "waiters"}
 """Every part may import these."""
 
+LAYERS_OF_OBJECTS = [
+    *("values", "validation", "json", "wire", "containers", "determinism", "declaration"),
+    *("code", "schema", "storage", "coordination", "proxy", "engine"),
+]
+"""Each folder of `objects` imports only those before it. The loose modules come before all."""
+
 DOORS_TO_LEGACY = {
-    ("objects/arguments.py", "read_arguments"),
+    ("objects/engine/arguments.py", "read_arguments"),
     ("objects/engine/service.py", "_method_in_format_2"),
     ("objects/engine/service.py", "_run_in_format_2"),
-    ("objects/evolution/migrations.py", "_note_migrations"),
-    ("objects/execution.py", "_fields"),
-    ("objects/inspection.py", "describe_served"),
+    ("objects/schema/migrations.py", "_note_migrations"),
+    ("objects/engine/execution.py", "_fields"),
+    ("objects/engine/inspection.py", "describe_served"),
     ("objects/values/codec.py", "read_arguments"),
     ("redis/engine/scripts/script_runs.py", "_run_old"),
 }
@@ -366,6 +372,23 @@ def test_legacy_is_imported_only_inside_its_doors() -> None:
     assert found == DOORS_TO_LEGACY
 
 
+def layer_in_objects(names: Sequence[str]) -> int:
+    return LAYERS_OF_OBJECTS.index(names[1]) if set(names[1:2]) & set(LAYERS_OF_OBJECTS) else -1
+
+
+def test_the_folders_of_objects_are_layers() -> None:
+    files = [path.relative_to(SOURCE) for path in FILES if name_of(path).startswith("objects/")]
+    assert {path.parts[1] for path in files if len(path.parts) > 2} == set(LAYERS_OF_OBJECTS)
+    for path in files:
+        for module in of_package(SOURCE / path):
+            if module[0] == "objects":
+                assert layer_in_objects(module) <= layer_in_objects(path.parts), f"{path} imports {'.'.join(module)}"
+
+
+def test_few_modules_lie_loose() -> None:
+    assert len(list((SOURCE / "objects").glob("*.py"))) <= 6
+
+
 def test_no_arrow_between_the_parts_leads_back() -> None:
     left = dict(MAY_IMPORT)
     while left:
@@ -508,7 +531,9 @@ def test_only_one_module_uses_what_only_linux_has() -> None:
     for path in FILES:
         if name_of(path) == "host/system.py" or part_of(path) == "files.fuse":
             continue
-        portable = {"ctypes"} if name_of(path) == "objects/code/interception.py" else set()  # it calls only CPython
+        portable = (
+            {"ctypes"} if name_of(path) == "objects/determinism/interception.py" else set()
+        )  # it calls only CPython
         assert not ({"ctypes", "termios"} - portable) & set(imports_of(path)), name_of(path)
         names = {
             f"{node.value.id}.{node.attr}"

@@ -7,7 +7,7 @@ import pytest
 
 import quorate
 from quorate.files.protocol import operations as op
-from quorate.objects.opened import wait_call
+from quorate.objects.proxy.opened import wait_call
 from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation
 from quorate.redis.engine.errors import OUT_OF_DISK
 from support.files.machine import Machine

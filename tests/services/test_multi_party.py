@@ -24,12 +24,12 @@ from quorate.files.protocol import operations as files
 from quorate.files.protocol.calls import Call, encode_call
 from quorate.messages import access as op
 from quorate.messages.members import encode_members
-from quorate.objects import calls
-from quorate.objects.classes import kinds_in
+from quorate.objects.declaration.classes import kinds_in
+from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.methods import Method
-from quorate.objects.opened import deletion, open_object, perform
+from quorate.objects.proxy.opened import deletion, open_object, perform
 from quorate.objects.values import codec
+from quorate.objects.wire import calls
 from quorate.redis.engine import operation as redis
 from quorate.redis.engine import pieces, script_access
 from quorate.redis.engine.service import RedisService

@@ -5,7 +5,7 @@ import pytest
 import quorate
 from quorate.core.ports import Context
 from quorate.core.replay import Replay, ring_bytes
-from quorate.objects.execution import BYTE_WORK, ROW_WORK
+from quorate.objects.engine.execution import BYTE_WORK, ROW_WORK
 from quorate.runtime.divergence.recorder import attach_call_log
 from quorate.runtime.divergence.reports import checksums_of
 from support.objects.replica import Replica

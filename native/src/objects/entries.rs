@@ -22,7 +22,7 @@ pub struct Changes<'py> {
 }
 
 impl<'py> Changes<'py> {
-    /// Compares the rows of an `objects.direct.Entries` with the table.
+    /// Compares the rows of an `objects.engine.direct.Entries` with the table.
     pub fn of(entries: &Object<'py>, table: &Bound<'py, Table>, charges_net_changes: bool) -> PyResult<Self> {
         let rows = get!(entries, rows);
         let changed = get!(rows, changed).cast_into::<PyDict>()?;

@@ -1,4 +1,4 @@
-//! The quick part of `quorate.objects.checks.class_values`: whether a call has left the process as it was. Python
+//! The quick part of `quorate.objects.engine.class_values`: whether a call has left the process as it was. Python
 //! decides about everything else.
 
 use pyo3::intern;
@@ -22,7 +22,7 @@ pub struct Guard {
 
 impl Guard {
     pub fn new(py: Python<'_>) -> PyResult<Self> {
-        let module = py.import("quorate.objects.checks.decimal_context")?;
+        let module = py.import("quorate.objects.determinism.decimal_context")?;
         Ok(Guard {
             get_context: module.getattr("getcontext")?.unbind(),
             default_context: module.getattr("DefaultContext")?.unbind(),

@@ -1,4 +1,4 @@
-//! `quorate.objects.execution`, for one call of an existing object (`quorate.objects.direct`).
+//! `quorate.objects.engine.execution`, for one call of an existing object (`quorate.objects.engine.direct`).
 
 mod entries;
 mod guard;
@@ -59,7 +59,7 @@ fn bytes_at<'table>(table: &'table Table, address: Address, key: &[u8]) -> Optio
     }
 }
 
-/// `objects.direct.Request`.
+/// `objects.engine.direct.Request`.
 #[derive(FromPyObject)]
 struct Request {
     context: Py<PyAny>,
@@ -76,7 +76,7 @@ struct Prepared<'py> {
     /// The object comes first.
     arguments: Bound<'py, PyTuple>,
     fields: Bound<'py, PyDict>,
-    /// `objects.direct.Entries`, if it has containers.
+    /// `objects.engine.direct.Entries`, if it has containers.
     entries: Option<Object<'py>>,
 }
 
@@ -108,7 +108,7 @@ pub struct DirectCalls {
     plans: Mutex<Arc<Plans>>,
 }
 
-/// `objects.calls.Call`.
+/// `objects.wire.calls.Call`.
 struct Call<'data> {
     class: &'data str,
     name: &'data str,

@@ -1,4 +1,4 @@
-//! `quorate.objects.outcomes`, for a new idempotency key whose expiry list exists.
+//! `quorate.objects.engine.outcomes`, for a new idempotency key whose expiry list exists.
 
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
@@ -11,7 +11,7 @@ use crate::state::sha256::digest;
 use crate::state::shape::Address;
 use crate::state::table::Table;
 
-/// `objects.idempotency.KEYED`, and the header of an array of three.
+/// `objects.proxy.idempotency.KEYED`, and the header of an array of three.
 const KEYED: &[u8] = b"\x91\x94\xa0\xa0\xa5*once\x93";
 const KEY_LENGTH_MAX: usize = 255;
 const KEEP_SECONDS: u64 = 86_400;
@@ -23,7 +23,7 @@ const OUTCOME: &[u8] = b"\0once\0";
 const USAGE: &[u8] = b"\0once-usage\0";
 const LIST: &[u8] = b"\0once-list\0";
 
-/// `objects.idempotency.Keyed`.
+/// `objects.proxy.idempotency.Keyed`.
 pub struct Keyed<'data> {
     key: &'data str,
     seconds: u64,
@@ -40,7 +40,7 @@ impl<'data> Keyed<'data> {
     }
 }
 
-/// `objects.outcomes.Caller`.
+/// `objects.engine.outcomes.Caller`.
 type Caller = (PyBackedBytes, Option<PyBackedBytes>, PyBackedBytes, u64, u64, PyBackedBytes, PyBackedBytes);
 
 /// A row's key with its address, so that it is hashed once.
@@ -64,7 +64,7 @@ impl Row {
     }
 }
 
-/// `objects.outcomes.Attempt`.
+/// `objects.engine.outcomes.Attempt`.
 pub struct Attempt {
     outcome: Row,
     list: Row,
@@ -75,7 +75,7 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    /// None: Python has to execute the operation. `host` is an `objects.direct.DirectHost`.
+    /// None: Python has to execute the operation. `host` is an `objects.engine.direct.DirectHost`.
     pub fn begin(keyed: &Keyed, host: &Object<'_>, table: &Bound<'_, Table>) -> PyResult<Option<Self>> {
         let caller: Option<Caller> = get!(host, caller).extract()?;
         let caller = caller.filter(|_| table.borrow().has_headroom(host.py(), OVERHEAD_BYTES));

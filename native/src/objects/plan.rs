@@ -17,7 +17,7 @@ const NONE: u8 = 0xc0;
 /// A name, a type, and the default if that is simple.
 type Parameter = (String, Py<PyAny>, Option<Py<PyAny>>);
 
-/// `objects.direct.Plan`.
+/// `objects.engine.direct.Plan`.
 #[derive(FromPyObject)]
 pub struct Plan {
     pub cls: Py<PyAny>,
@@ -128,7 +128,7 @@ fn read_simple<'py>(py: Python<'py>, reader: &mut Reader<'_>, kind: &Py<PyAny>) 
     plain_in_python(py, reader.plain()?).ok().filter(|value| value.get_type().is(kind))
 }
 
-/// Values by name. None: they need `objects.execution`.
+/// Values by name. None: they need `objects.engine.execution`.
 fn read_in_python<'py>(py: Python<'py>, read: &Py<PyAny>, written: &[u8]) -> Option<Bound<'py, PyDict>> {
     read.bind(py).call1((try_bytes(py, written).ok()?,)).ok()?.cast_into().ok()
 }

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from quorate.objects.output import Line
+from quorate.objects.engine.output import Line
 from quorate.objects.values.messages import without_addresses
 
 _REMEMBERED_MAX: Final = 50_000

@@ -16,12 +16,12 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import OperationFailed, RequestFailed
 from quorate.monitor.answers import Answer
 from quorate.monitor.survey import ask_all_uncached
-from quorate.objects.builtin_methods import NAMES
-from quorate.objects.calls import WITH_TYPES, Call, RaisedWithFrames, Returned, decode_answer, encode_plain
-from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
-from quorate.objects.json_calls import NO_CLASSES, describe_error
+from quorate.objects.declaration.builtin_methods import NAMES
+from quorate.objects.engine.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
+from quorate.objects.engine.json_calls import NO_CLASSES, describe_error
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_exported
+from quorate.objects.wire.calls import WITH_TYPES, Call, RaisedWithFrames, Returned, decode_answer, encode_plain
 
 _OBJECTS_PER_READ: Final = 100
 _RESTARTS_MAX: Final = 3

@@ -44,7 +44,7 @@ from quorate.messages.report import CHANGING_VIEW, CONNECTED, LOST_VOTES, RECOVE
 from quorate.monitor.answers import Answer, NoAnswer
 from quorate.monitor.health import Health, assess, entered_view
 from quorate.monitor.survey import ask_all
-from quorate.objects.evolution.plan import Plan
+from quorate.objects.engine.plan import Plan
 from quorate.runtime.disk.durability import STORAGE_FOLDER
 from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.lifetime import environment_for, is_running

@@ -17,16 +17,16 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all_uncached
-from quorate.objects.builtin_methods import SWITCH, VERSION
-from quorate.objects.calls import Returned, decode_answer, encode_plain
-from quorate.objects.classes import Kind
 from quorate.objects.code.archive import Archive, version_of
 from quorate.objects.code.sources import path_below_root, split, whole_source
 from quorate.objects.code.versions import stage
-from quorate.objects.evolution.migrations import read_catalogue
-from quorate.objects.evolution.plan import Plan, plan_upgrade
-from quorate.objects.inspection import READ_CATALOGUE
-from quorate.objects.opened import call_of_service, results_of, written
+from quorate.objects.declaration.builtin_methods import SWITCH, VERSION
+from quorate.objects.declaration.classes import Kind
+from quorate.objects.engine.inspection import READ_CATALOGUE
+from quorate.objects.engine.plan import Plan, plan_upgrade
+from quorate.objects.proxy.opened import call_of_service, results_of, written
+from quorate.objects.schema.migrations import read_catalogue
+from quorate.objects.wire.calls import Returned, decode_answer, encode_plain
 from quorate.service_import import search_current_folder
 from quorate.services.loading import source_of, try_version
 

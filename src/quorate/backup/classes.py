@@ -19,8 +19,6 @@ from quorate.errors import BackupRefused, ConfigurationError, NotReady
 from quorate.host.writing import replace_file
 from quorate.messages.access import decode_rows
 from quorate.messages.tree import Path
-from quorate.objects.builtin_methods import SWITCH
-from quorate.objects.calls import Call, Raised, decode_answer, encode_plain
 from quorate.objects.code.archive import (
     IMPORTS,
     IMPORTS_END,
@@ -34,9 +32,11 @@ from quorate.objects.code.archive import (
     write_sources,
 )
 from quorate.objects.code.sources import is_whole, root_of, split, whole_source
+from quorate.objects.declaration.builtin_methods import SWITCH
 from quorate.objects.engine.active_version import VERSION_KEY
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.evolution.migrations import CATALOGUE
+from quorate.objects.schema.migrations import CATALOGUE
+from quorate.objects.wire.calls import Call, Raised, decode_answer, encode_plain
 from quorate.service_import import search_current_folder
 from quorate.services.loading import has_versions as has_versions
 from quorate.services.loading import source_of

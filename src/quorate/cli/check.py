@@ -19,17 +19,17 @@ from quorate.admin.versions import path_of
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError
-from quorate.objects.calls import decode_calls
-from quorate.objects.checks.declarations import unsupported_annotations
-from quorate.objects.checks.determinism import Finding, examine_files, replicated_classes
-from quorate.objects.checks.outline import module_in
-from quorate.objects.checks.samples import sample_call
-from quorate.objects.classes import kinds_in, namesakes_in
 from quorate.objects.code.sources import files_of, imported_by_name, path_below_root, root_of, syntax_errors
-from quorate.objects.evolution.plan import unsorted_sets
+from quorate.objects.declaration.classes import kinds_in, namesakes_in
+from quorate.objects.determinism.outline import module_in
+from quorate.objects.determinism.static_analysis import Finding, examine_files, replicated_classes
+from quorate.objects.engine.declarations import unsupported_annotations
+from quorate.objects.engine.plan import unsorted_sets
+from quorate.objects.engine.samples import sample_call
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_text
 from quorate.objects.values.scopes import Scope
+from quorate.objects.wire.calls import decode_calls
 from quorate.service_import import import_service
 from quorate.services.conformance import Finding as Difference
 from quorate.services.conformance import check as run_twice

@@ -20,7 +20,7 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
 from quorate.errors import RequestFailed
 from quorate.exit_codes import ExitCode
-from quorate.objects.calls import Returned, decode_answer
+from quorate.objects.wire.calls import Returned, decode_answer
 from quorate.services.registry import describe, has_classes
 
 

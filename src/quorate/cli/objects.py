@@ -23,15 +23,15 @@ from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
 from quorate.errors import ConfigurationError
 from quorate.host.writing import put_in_place
-from quorate.objects.builtin_methods import NAMES
-from quorate.objects.calls import JSON_SUFFIX, RaisedWithFrames, Returned, decode_answer
-from quorate.objects.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
-from quorate.objects.json_calls import describe_error, encode_call
-from quorate.objects.tracebacks import format_frames
+from quorate.objects.declaration.builtin_methods import NAMES
+from quorate.objects.engine.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
+from quorate.objects.engine.json_calls import describe_error, encode_call
+from quorate.objects.engine.words import WORDS, parse_word, why_not_json
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
 from quorate.objects.values.scopes import Scope
-from quorate.objects.words import WORDS, parse_word, why_not_json
+from quorate.objects.wire.calls import JSON_SUFFIX, RaisedWithFrames, Returned, decode_answer
+from quorate.objects.wire.tracebacks import format_frames
 from quorate.services.registry import has_classes
 from quorate.wording import printable
 

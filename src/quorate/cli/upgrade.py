@@ -23,7 +23,7 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.terminal import Terminal
 from quorate.errors import ConfigurationError
 from quorate.messages.access import STATE_FORMAT
-from quorate.objects.evolution.plan import Plan
+from quorate.objects.engine.plan import Plan
 from quorate.wording import printable
 
 

@@ -61,7 +61,7 @@ if TYPE_CHECKING:
     from quorate_native import ForReads, ForRequests, Mailbox
 
     from quorate.client.watches import AsyncWatch
-    from quorate.objects.opened import Pending
+    from quorate.objects.proxy.opened import Pending
 
 _Class = TypeVar("_Class")
 _Result = TypeVar("_Result")
@@ -169,7 +169,7 @@ class AsyncClient:
 
         Await its `async def` methods directly, as in `await alice.deposit(5)`. Wrap the others in `quorate.aio`.
         """
-        from quorate.objects.opened import open_object
+        from quorate.objects.proxy.opened import open_object
 
         return open_object(cls, name, self if timeout is INVOKE_SECONDS else WithDefault(self, timeout))
 
@@ -177,15 +177,15 @@ class AsyncClient:
         self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
     ) -> list[str]:
         """Return up to *count* names of objects of *cls*, oldest first, starting after the name *after*."""
-        from quorate.objects.builtin_methods import NAMES
-        from quorate.objects.opened import call_of_all
+        from quorate.objects.declaration.builtin_methods import NAMES
+        from quorate.objects.proxy.opened import call_of_all
 
         call = call_of_all(cls, self, "", NAMES, (after, count))
         return (await self.together(call, timeout=timeout))[0]  # type: ignore[no-any-return]
 
     async def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
         """Delete an object returned by `open`, and return whether it existed. See `Client.delete`."""
-        from quorate.objects.opened import deletion
+        from quorate.objects.proxy.opened import deletion
 
         return (await self.together(deletion(opened), timeout=timeout))[0]  # type: ignore[no-any-return]
 
@@ -194,7 +194,7 @@ class AsyncClient:
 
         Example: `await client.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`
         """
-        from quorate.objects.opened import perform_later
+        from quorate.objects.proxy.opened import perform_later
 
         return await perform_later(calls, partial(self.ask_later, timeout=timeout_of(calls, timeout)))
 

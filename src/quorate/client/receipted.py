@@ -12,7 +12,7 @@ from quorate.errors import NoReceipt
 from quorate.proofs.receipt import Receipt
 
 if TYPE_CHECKING:
-    from quorate.objects.opened import Pending
+    from quorate.objects.proxy.opened import Pending
 
 
 async def perform(
@@ -23,7 +23,7 @@ async def perform(
     """Execute *what*, and return its result and receipt. See `AsyncClient.with_receipt`."""
     if isinstance(what, Operation | str):
         return await invoke(bytes_of(what), seconds_to_send(timeout))
-    from quorate.objects.opened import Pending, results_of, written  # it is large, and gateways never use it
+    from quorate.objects.proxy.opened import Pending, results_of, written  # it is large, and gateways never use it
 
     calls = tuple(what) if isinstance(what, list | tuple) else (what,)
     if not calls or not all(isinstance(call, Pending) for call in calls):

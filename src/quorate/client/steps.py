@@ -22,7 +22,7 @@ from quorate.client.clean_ups import start_clean_up
 from quorate.client.timeouts import timeout
 from quorate.client.watches import AsyncWatch
 from quorate.errors import RequestFailed, WatchTimeout
-from quorate.objects.opened import (
+from quorate.objects.proxy.opened import (
     Pending,
     perform,
     perform_later,

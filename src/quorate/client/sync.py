@@ -24,8 +24,8 @@ from quorate.client.waiting import CLOSED, ClientLimits, Operation, bytes_of
 from quorate.client.watches import Watch
 from quorate.errors import RequestFailed
 from quorate.host.thread_bridge import real_reentrant_lock, refuse_at_exit
-from quorate.objects.builtin_methods import NAMES
-from quorate.objects.opened import Pending, call_of_all, deletion, open_object, perform
+from quorate.objects.declaration.builtin_methods import NAMES
+from quorate.objects.proxy.opened import Pending, call_of_all, deletion, open_object, perform
 from quorate.proofs.receipt import Receipt
 from quorate.service_import import connecting
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from quorate.errors import RequestTimeout
 
 if TYPE_CHECKING:
-    from quorate.objects.opened import Pending
+    from quorate.objects.proxy.opened import Pending
 
 
 class Default(float):

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar
 
 from quorate.client.timeouts import checked, seconds_left
 from quorate.errors import WatchTimeout
-from quorate.objects.opened import results_of, watched_call, written
+from quorate.objects.proxy.opened import results_of, watched_call, written
 
 if TYPE_CHECKING:
     from quorate.client.client_thread import Job

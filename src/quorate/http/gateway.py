@@ -21,10 +21,10 @@ from quorate.http.bodies import Bodies
 from quorate.http.integers import quote_large_integers
 from quorate.http.problems import Problem
 from quorate.http.shutdown import cancel_at_shutdown
-from quorate.objects.calls import Returned, decode_answer
-from quorate.objects.inspection import SCHEMAS
-from quorate.objects.json_calls import NO_CLASSES, encode_call
+from quorate.objects.engine.inspection import SCHEMAS
+from quorate.objects.engine.json_calls import NO_CLASSES, encode_call
 from quorate.objects.values import codec
+from quorate.objects.wire.calls import Returned, decode_answer
 
 _HEARTBEAT_SECONDS: Final = 15.0
 _HEADERS: Final = {"cache-control": "no-store", "x-content-type-options": "nosniff"}

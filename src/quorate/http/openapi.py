@@ -1,4 +1,4 @@
-"""Builds the OpenAPI document from the replicas' description of their classes (`objects.inspection`)."""
+"""Builds the OpenAPI document from the replicas' description of their classes (`objects.engine.inspection`)."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from quorate import batteries
 from quorate.http import integers
 from quorate.http.problems import KINDS, MEDIA_TYPE
 from quorate.http.requests import EVENTS, HEADERS
-from quorate.objects.classes import kinds_in
-from quorate.objects.inspection import describe_methods
-from quorate.objects.values.json_schema import Schema, Schemas, add_component, object_schema
+from quorate.objects.declaration.classes import kinds_in
+from quorate.objects.engine.inspection import describe_methods
+from quorate.objects.json.json_schema import Schema, Schemas, add_component, object_schema
 
 _TEXT: Final = {"type": "string"}
 _RECEIPT: Final = {"type": ["object", "null"]}

@@ -6,8 +6,8 @@ from typing import Any, Final
 
 from quorate import errors
 from quorate.http.integers import quote_large_integers
-from quorate.objects.calls import Raised, RaisedWithFrames
-from quorate.objects.json_calls import describe_error
+from quorate.objects.engine.json_calls import describe_error
+from quorate.objects.wire.calls import Raised, RaisedWithFrames
 
 MEDIA_TYPE: Final = "application/problem+json"
 KINDS: Final = {

@@ -12,11 +12,11 @@ from uuid import UUID
 
 import msgspec
 
+from quorate.objects.json.from_json import TEXT_FORMS, required_fields
+from quorate.objects.json.json_schema import Schema
 from quorate.objects.values.display import as_json_value, tag_of
-from quorate.objects.values.from_json import TEXT_FORMS, required_fields
 from quorate.objects.values.hints import Choice, Collection, Constrained, Dictionary, Either, Record, Row, Scalar, Type
 from quorate.objects.values.instances import layout_of
-from quorate.objects.values.json_schema import Schema
 from quorate.objects.values.records import allows_extras
 
 _NATIVE: Final = {str: "string", bool: "boolean", type(None): "null"}

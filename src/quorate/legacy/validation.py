@@ -1,5 +1,5 @@
 """Reruns argument constructors' checks for class versions from before state format 6, as a client may have skipped
-them. Later versions use `objects.values.constraints`.
+them. Later versions use `objects.validation.constraints`.
 
 Constructors are written for clients and may read the clock, which would make replicas or replays disagree. So a check
 stops, and passes, at its first non-deterministic call.
@@ -14,7 +14,7 @@ from contextlib import suppress
 from traceback import walk_stack
 from typing import Any, Final
 
-from quorate.objects.values.constraints import fails_on_its_own
+from quorate.objects.validation.constraints import fails_on_its_own
 from quorate.objects.values.instances import Layout
 from quorate.objects.values.records import is_model
 

@@ -1,4 +1,4 @@
-"""Converts the arguments of `quorate objects call` in state format 4. `objects.json_calls` supersedes it."""
+"""Converts the arguments of `quorate objects call` in state format 4. `objects.engine.json_calls` supersedes it."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from typing import Any, Literal
 
 import msgspec
 
-from quorate.objects import calls
-from quorate.objects.methods import Method
+from quorate.objects.declaration.methods import Method
+from quorate.objects.engine.words import bound_words
 from quorate.objects.values import codec
 from quorate.objects.values.display import alternatives
 from quorate.objects.values.hints import (
@@ -27,7 +27,7 @@ from quorate.objects.values.hints import (
 )
 from quorate.objects.values.records import allows_extras
 from quorate.objects.values.scopes import Scope
-from quorate.objects.words import bound_words
+from quorate.objects.wire import calls
 
 
 def bind_words(method: Method, words: Any, scope: Scope) -> bytes:

@@ -1,21 +1,21 @@
 """Replicated objects: Python classes whose methods run at all replicas.
 
-The user's interface:
+The folders are layers. Each imports only those before it, and the three loose modules.
 
-- `classes`, `methods`: `@quorate.replicated`, `@quorate.reads`, and class metadata.
-- `containers`: `quorate.Map` and `quorate.Log`.
-- `surroundings`: the API available inside a method, such as `quorate.now()`, other objects and timers.
-- `opened`: the proxies that `cluster.open(Account, "alice")` returns.
+- `values`: type annotations, and the codecs of values.
+- `validation`: the constraints that annotations declare.
+- `json`: values from JSON, and JSON Schema.
+- `wire`: the format of calls, answers and exceptions.
+- `containers`: `quorate.Map`, `quorate.SortedMap` and `quorate.Log`.
+- `determinism`: checks for non-determinism, and agreed clocks.
+- `declaration`: `@quorate.replicated`, and the metadata of classes and methods.
+- `code`: stored versions of the user's modules.
+- `schema`: the history of each class, and conversions between its versions.
+- `storage`: objects and timers as rows.
+- `coordination`: lock queues, leases and deliveries.
+- `proxy`: what `cluster.open(Account, "alice")` returns.
+- `engine`: the service that executes calls in a replica.
 
-Serialization:
-
-- `values`: the codec, type annotations, and equality of Map keys.
-- `calls`, `exceptions`: the wire format of calls, answers and exceptions.
-
-The replica's side:
-
-- `engine`: the service, with its active version and its ticks.
-- `execution` runs an operation on the classes of `served`. `direct` is the native fast path.
-- `stored`, `rows`, `names`, `timers`: the layout of the state.
-- `code`: stored code versions. `evolution`: migrations between them. `checks`: determinism checks.
+`rows` is the table that all of them see, `surroundings` the API inside a method, such as `quorate.now()`, and
+`outdated` marks the errors of old data.
 """

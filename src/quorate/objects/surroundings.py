@@ -98,7 +98,7 @@ class Surroundings(msgspec.Struct):
     generator: Random | None = None
     """The random generator, shared by the whole operation so that its sequence continues."""
     call: Called | None = None
-    """The running call, for `objects.output`."""
+    """The running call, for `objects.engine.output`."""
     has_output: bool = False
     thread: int = msgspec.field(default_factory=get_ident)
 

@@ -12,8 +12,17 @@ from typing import Any, Final
 
 import msgspec
 
-from quorate.objects.builtin_methods import EVERY, OF_SERVICE, SWITCH
-from quorate.objects.calls import (
+from quorate.objects.coordination.deliveries import GIVE_BACK
+from quorate.objects.coordination.lock_queues import WAIT
+from quorate.objects.declaration.builtin_methods import EVERY, OF_SERVICE, SWITCH
+from quorate.objects.engine.inspection import OF_NO_CLASS, SCHEMAS, SHOW
+from quorate.objects.engine.words import WORDS, parse_word
+from quorate.objects.proxy.idempotency import read_keyed
+from quorate.objects.values import codec
+from quorate.objects.values.display import as_json_value
+from quorate.objects.values.instances import Parts, member_name, parts_of, plain
+from quorate.objects.values.scopes import Scope
+from quorate.objects.wire.calls import (
     JSON_SUFFIX,
     WITH_TYPES,
     Call,
@@ -23,15 +32,6 @@ from quorate.objects.calls import (
     decode_answer,
     decode_calls,
 )
-from quorate.objects.deliveries import GIVE_BACK
-from quorate.objects.idempotency import read_keyed
-from quorate.objects.inspection import OF_NO_CLASS, SCHEMAS, SHOW
-from quorate.objects.lock_queues import WAIT
-from quorate.objects.values import codec
-from quorate.objects.values.display import as_json_value
-from quorate.objects.values.instances import Parts, member_name, parts_of, plain
-from quorate.objects.values.scopes import Scope
-from quorate.objects.words import WORDS, parse_word
 from quorate.services.registry import describe, has_classes
 from quorate.wording import printable
 

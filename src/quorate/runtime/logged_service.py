@@ -20,7 +20,7 @@ from typing import Final, NamedTuple, ParamSpec, TypeVar, cast
 from quorate import native
 from quorate.contract.call_log import OPERATION, RESULT, CallLog
 from quorate.core.ports import Context, Service
-from quorate.objects.naming import Target
+from quorate.objects.engine.naming import Target
 from quorate.objects.surroundings import current_surroundings
 from quorate.runtime.disk.attempts import note_operation, note_reader, show_operation
 from quorate.runtime.divergence.reports import title_of

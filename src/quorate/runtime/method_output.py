@@ -14,8 +14,8 @@ from typing import Any, TextIO
 from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.folders.folder import ReplicaFolder
-from quorate.objects.evolution.outdated import as_one_call
-from quorate.objects.output import OUTPUT, Line
+from quorate.objects.engine.output import OUTPUT, Line
+from quorate.objects.outdated import as_one_call
 from quorate.objects.surroundings import Surroundings, current_surroundings, has_feature, surround
 from quorate.runtime.disk.durability import storage_of
 from quorate.runtime.disk.results_file import highest_noted

@@ -24,13 +24,13 @@ from unittest.mock import patch
 
 from quorate.contract.authority import Authority
 from quorate.core.ports import Context
-from quorate.objects.classes import Kind
-from quorate.objects.code.environment import set_portable
+from quorate.objects.declaration.classes import Kind
+from quorate.objects.determinism.environment import set_portable
+from quorate.objects.engine.naming import Fields, Target, targets_of
+from quorate.objects.engine.served import Served
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.naming import Fields, Target, targets_of
 from quorate.objects.rows import ChangedRows
-from quorate.objects.served import Served
-from quorate.objects.timers import Timer
+from quorate.objects.storage.timers import Timer
 
 _Result = TypeVar("_Result")
 _STEP_SECONDS_MAX: Final = 60

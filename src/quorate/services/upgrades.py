@@ -9,9 +9,9 @@ from typing import Final
 
 import msgspec
 
-from quorate.objects.builtin_methods import SWITCH, arguments_of_service
-from quorate.objects.calls import decode_calls
-from quorate.objects.idempotency import without_key
+from quorate.objects.declaration.builtin_methods import SWITCH, arguments_of_service
+from quorate.objects.proxy.idempotency import without_key
+from quorate.objects.wire.calls import decode_calls
 
 _VERSION: Final = re.compile("[0-9a-f]{16}")
 

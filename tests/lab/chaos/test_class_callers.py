@@ -19,7 +19,7 @@ from quorate.lab.attack.callers import now
 from quorate.lab.chaos import class_callers
 from quorate.lab.chaos.class_callers import ClassCallers, ObjectModel
 from quorate.messages.access import STATE_FORMAT
-from quorate.objects.calls import Call, encode, encode_all
+from quorate.objects.wire.calls import Call, encode, encode_all
 from quorate.services.loading import load_service
 
 Fault = Callable[["Replicas", bytes], bytes]

@@ -17,11 +17,11 @@ from quorate.admin.versions import switch
 from quorate.backup import classes
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, NotReady
-from quorate.objects.builtin_methods import SWITCH, VERSION
-from quorate.objects.calls import Call, decode_answer, encode, encode_all
 from quorate.objects.code.archive import folder_of, version_of
 from quorate.objects.code.sources import split, whole_source
 from quorate.objects.code.versions import Versions, last_used, stage
+from quorate.objects.declaration.builtin_methods import SWITCH, VERSION
+from quorate.objects.wire.calls import Call, decode_answer, encode, encode_all
 from quorate.services.loading import load_service, source_of
 
 CLASS = """

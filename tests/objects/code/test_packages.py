@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from quorate.objects.checks.determinism import examine_files
+from quorate.objects.determinism.static_analysis import examine_files
 
 CART = """\
 import quorate

@@ -12,10 +12,10 @@ import pytest
 from quorate.core.ports import Context
 from quorate.errors import NotReady
 from quorate.lab.sim.disk import leaves_of
-from quorate.objects.builtin_methods import OF_SERVICE, SWITCH, VERSION
-from quorate.objects.calls import Call, decode_answer, encode, encode_all
 from quorate.objects.code.archive import folder_of, version_of
 from quorate.objects.code.versions import stage, staged
+from quorate.objects.declaration.builtin_methods import OF_SERVICE, SWITCH, VERSION
+from quorate.objects.wire.calls import Call, decode_answer, encode, encode_all
 from quorate.runtime.health.inspection import _versions_of
 from quorate.services.loading import load_service
 

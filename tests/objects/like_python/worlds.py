@@ -10,10 +10,10 @@ import quorate
 from objects.like_python import prelude
 from quorate import native
 from quorate.core.ports import Context
-from quorate.objects.builtin_methods import SWITCH
-from quorate.objects.classes import kinds_in
+from quorate.objects.declaration.builtin_methods import SWITCH
+from quorate.objects.declaration.classes import kinds_in
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.opened import call_of_service, open_object, perform
+from quorate.objects.proxy.opened import call_of_service, open_object, perform
 from quorate.services.conformance.walk import leaves_of
 
 QUORATE = {name: getattr(quorate, name) for name in ("Map", "Log", "replicated", "reads", "migration", "open_object")}

@@ -10,8 +10,8 @@ from typing import ClassVar
 import pytest
 
 import quorate
-from quorate.objects.classes import kind_of
-from quorate.objects.opened import open_object
+from quorate.objects.declaration.classes import kind_of
+from quorate.objects.proxy.opened import open_object
 from support.objects.replica import Replica
 
 

@@ -8,8 +8,8 @@ from itertools import permutations
 
 import pytest
 
-from quorate.objects.exceptions import write_exception
 from quorate.objects.values.messages import equal_everywhere
+from quorate.objects.wire.exceptions import write_exception
 
 Colour = Enum("Colour", "RED BLUE GREEN")
 

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from quorate.objects.opened import watched_call
+from quorate.objects.proxy.opened import watched_call
 
 HEAD = """
 import quorate, typing

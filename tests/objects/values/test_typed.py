@@ -293,7 +293,7 @@ def test_answers_states_and_charges_are_those_of_the_general_codec(state_format)
 def test_an_ordinary_class_needs_no_general_codec_for_its_row():
     shop = Replica(Shop).open(Shop, "a")
     shop.add("x", Item())
-    with patch.multiple("quorate.objects.stored.StoredClass", read=None, write=None):
+    with patch.multiple("quorate.objects.storage.stored.StoredClass", read=None, write=None):
         assert shop.add("x", Item(Decimal(3))) == 3
         assert shop.look("x", Item()) == Item(Decimal(3))
 

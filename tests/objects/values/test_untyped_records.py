@@ -9,7 +9,7 @@ from typing import NamedTuple
 import pytest
 
 import quorate
-from quorate.objects.evolution import losses
+from quorate.objects.engine import losses
 from support.objects.unions import CLASSES, head
 from support.samples import crossed
 

@@ -2,7 +2,7 @@
 
 import quorate
 from quorate.compiled_replica import replica_for
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.classes import kind_of
 from quorate.objects.engine.service import ObjectsService
 from quorate.redis.tools import redis_operation
 from quorate.state import ImmutableCodec

@@ -9,13 +9,13 @@ import pytest
 
 from quorate.core.ports import Context
 from quorate.lab.sim.disk import leaves_of
-from quorate.objects.builtin_methods import SWITCH
-from quorate.objects.calls import decode_answer, encode_plain
 from quorate.objects.code.versions import stage
-from quorate.objects.evolution.migrations import read_catalogue
-from quorate.objects.evolution.plan import plan_upgrade
-from quorate.objects.inspection import READ_CATALOGUE
-from quorate.objects.opened import call_of_service
+from quorate.objects.declaration.builtin_methods import SWITCH
+from quorate.objects.engine.inspection import READ_CATALOGUE
+from quorate.objects.engine.plan import plan_upgrade
+from quorate.objects.proxy.opened import call_of_service
+from quorate.objects.schema.migrations import read_catalogue
+from quorate.objects.wire.calls import decode_answer, encode_plain
 from quorate.services.loading import load_service
 from support.objects.replica import Replica
 

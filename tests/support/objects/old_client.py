@@ -2,10 +2,10 @@
 
 import msgspec
 
-from quorate.objects import calls as encoding
-from quorate.objects import opened
-from quorate.objects.calls import Call, Returned, decode_answer, encode_plain
+from quorate.objects.proxy import opened
 from quorate.objects.values import codec
+from quorate.objects.wire import calls as encoding
+from quorate.objects.wire.calls import Call, Returned, decode_answer, encode_plain
 
 
 def untyped(pending):

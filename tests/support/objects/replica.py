@@ -9,17 +9,17 @@ from typing import Any
 import quorate
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
-from quorate.objects.builtin_methods import NAMES
-from quorate.objects.calls import Returned, decode_answer
-from quorate.objects.classes import kind_of
+from quorate.objects.declaration.builtin_methods import NAMES
+from quorate.objects.declaration.classes import kind_of
+from quorate.objects.engine.json_calls import NO_CLASSES, describe_error, encode_call
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.json_calls import NO_CLASSES, describe_error, encode_call
-from quorate.objects.opened import call_of_all, deletion, open_object, perform
+from quorate.objects.proxy.opened import call_of_all, deletion, open_object, perform
 from quorate.objects.values import codec
+from quorate.objects.wire.calls import Returned, decode_answer
 
 PINNED_MODULES = (
     *("quorate.batteries", "quorate.errors", "quorate.objects.containers", "quorate.objects.hints"),
-    *("quorate.objects.instances", "quorate.objects.model_input", "quorate.objects.upgrade"),
+    *("quorate.objects.instances", "quorate.objects.values.model_input", "quorate.objects.upgrade"),
 )
 """The only modules that results may name. A class that moves out of one has to keep its `__module__`."""
 _MODULES = "|".join(module.name for module in iter_modules(quorate.__path__))
@@ -32,7 +32,7 @@ def unpinned_paths(data: bytes) -> set[str]:
 
 
 class Replica:
-    """Satisfies `quorate.objects.opened.Cluster`."""
+    """Satisfies `quorate.objects.proxy.opened.Cluster`."""
 
     state_format = STATE_FORMAT
 

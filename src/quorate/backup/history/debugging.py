@@ -17,9 +17,9 @@ from quorate.core.guard import Skipping
 from quorate.core.log import OpenBatch
 from quorate.core.ports import Context, Service
 from quorate.errors import ConfigurationError
-from quorate.objects.calls import JSON_SUFFIX, decode_calls
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.idempotency import without_key
+from quorate.objects.proxy.idempotency import without_key
+from quorate.objects.wire.calls import JSON_SUFFIX, decode_calls
 
 
 def debug(playback: Playback, number: int, index: int, out: TextIO) -> None:

@@ -25,9 +25,17 @@ from quorate.lab.attack.callers import now
 from quorate.lab.chaos.history import OperationRecord
 from quorate.lab.chaos.workload import BURST_SHARE, PATIENCE_SECONDS, BaseWorkload, patient_among
 from quorate.messages.access import Grant
-from quorate.objects.calls import Call, RaisedWithFrames, Returned, decode_answer, decode_calls, encode, encode_plain
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.idempotency import KEEP_SECONDS_MAX, with_key, without_key
+from quorate.objects.proxy.idempotency import KEEP_SECONDS_MAX, with_key, without_key
+from quorate.objects.wire.calls import (
+    Call,
+    RaisedWithFrames,
+    Returned,
+    decode_answer,
+    decode_calls,
+    encode,
+    encode_plain,
+)
 from quorate.services.loading import load_service
 from quorate.services.registry import SHORT_NAMES, describe
 

@@ -15,7 +15,7 @@ import msgspec
 from quorate.client.aio import AsyncClient, connect
 from quorate.errors import CallAborted
 from quorate.lab.chaos.workload import BaseWorkload
-from quorate.objects.calls import Call, Returned, decode_answer, encode_plain
+from quorate.objects.wire.calls import Call, Returned, decode_answer, encode_plain
 
 CALL_CPU_MS: Final = 1000
 SOURCE: Final = b"""

@@ -14,7 +14,7 @@ from quorate.client.aio import AsyncClient
 from quorate.errors import QuorateError, RequestFailed
 from quorate.lab.attack.callers import now
 from quorate.lab.chaos.workload import Answer, BaseWorkload, Caller
-from quorate.objects.opened import aio
+from quorate.objects.proxy.opened import aio
 
 ENTRY_BYTES: Final = 100
 ENTRY_BYTES_MAX: Final = 256 << 10

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final, Generic, TypeVar
 
-from quorate.objects.classes import Kind, kind_of, reads, replicated
 from quorate.objects.containers import Map
+from quorate.objects.declaration.classes import Kind, kind_of, reads, replicated
 from quorate.objects.surroundings import next_token
 from quorate.objects.surroundings import now as agreed_time
 

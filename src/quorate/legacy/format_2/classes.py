@@ -23,11 +23,11 @@ from msgspec.structs import astuple
 
 from quorate.legacy.format_2 import batteries, containers
 from quorate.legacy.format_2.containers import Container
-from quorate.objects import builtin_methods, classes
-from quorate.objects.calls import PLAIN, encode, encode_all, encode_plain
 from quorate.objects.containers import Log, Map
-from quorate.objects.methods import READS, served_parameters
+from quorate.objects.declaration import builtin_methods, classes
+from quorate.objects.declaration.methods import READS, served_parameters
 from quorate.objects.rows import SHAPE, Rows
+from quorate.objects.wire.calls import PLAIN, encode, encode_all, encode_plain
 
 _CONTAINERS: Final[dict[type, type[Container]]] = {Map: containers.Map, Log: containers.Log}
 

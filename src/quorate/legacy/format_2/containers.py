@@ -11,8 +11,8 @@ from typing import Any, Final, Generic, NoReturn, TypeVar
 
 import msgspec
 
-from quorate.objects.calls import PLAIN, encode
 from quorate.objects.rows import MemoryRows, Rows
+from quorate.objects.wire.calls import PLAIN, encode
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")

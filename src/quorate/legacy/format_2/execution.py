@@ -7,12 +7,12 @@ from collections.abc import Mapping
 from quorate.core.ports import Context
 from quorate.legacy.format_2.classes import EVERY, Kind, Method, in_format_2
 from quorate.legacy.format_2.containers import Map
-from quorate.objects import classes
-from quorate.objects.builtin_methods import DELETE, FIELDS, NAMES
-from quorate.objects.calls import Call, encode
-from quorate.objects.methods import finish
-from quorate.objects.names import NAMES_MAX
+from quorate.objects.containers.names import NAMES_MAX
+from quorate.objects.declaration import classes
+from quorate.objects.declaration.builtin_methods import DELETE, FIELDS, NAMES
+from quorate.objects.declaration.methods import finish
 from quorate.objects.rows import ChangedRows
+from quorate.objects.wire.calls import Call, encode
 
 
 def method_of(kinds: Mapping[str, classes.Kind], call: Call) -> tuple[Kind, Method]:

@@ -10,8 +10,8 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from quorate.objects.checks.outline import module_in
 from quorate.objects.code.sources import FILES_MAX, imports_of, is_users, root_of, split
+from quorate.objects.determinism.outline import module_in
 
 _SEARCHED_AT_START: Final = tuple(Path(os.path.abspath(entry)) for entry in sys.path)
 

@@ -21,9 +21,9 @@ from pathlib import Path
 from types import CodeType, ModuleType
 from typing import ClassVar, Final, Literal
 
-from quorate.objects.code.arithmetic import Arithmetic
-from quorate.objects.code.environment import environment
 from quorate.objects.code.kept_files import KeptFiles, file_of
+from quorate.objects.determinism.arithmetic import Arithmetic
+from quorate.objects.determinism.environment import environment
 from quorate.service_import import import_service
 
 _LOADERS: Final = (

@@ -24,7 +24,7 @@ from importlib.machinery import PathFinder, SourceFileLoader
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-from quorate.objects.checks.outline import module_in
+from quorate.objects.determinism.outline import module_in
 
 _MARK: Final = b"\n# Quorate keeps the modules that this version imports here: "
 _PACKAGE: Final = "__init__.py"

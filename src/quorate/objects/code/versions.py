@@ -21,11 +21,11 @@ from types import ModuleType
 from typing import Final
 
 from quorate.errors import NotReady
-from quorate.objects.classes import Kind, namesakes_in
 from quorate.objects.code.archive import IMPORTS, NO_IMPORTS, Archive, folder_of, version_of
 from quorate.objects.code.kept_files import KeptFiles
 from quorate.objects.code.modules import Modules, taken_names
 from quorate.objects.code.sources import is_whole, root_of, whole_source
+from quorate.objects.declaration.classes import Kind, namesakes_in
 
 _START_NS: Final = 10 * 10**9
 """Maximum time that a replica of an older release is assumed to take from its start to archiving its code version."""

@@ -17,14 +17,14 @@ import msgspec
 
 from quorate import features
 from quorate.contract.nesting import with_equal_nesting
-from quorate.objects.checks.floats import warn_of_floats
-from quorate.objects.evolution.outdated import fail_call
+from quorate.objects.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
 from quorate.objects.surroundings import has_feature
+from quorate.objects.validation.constraints import Check
+from quorate.objects.validation.judged import running
 from quorate.objects.values import codec
-from quorate.objects.values.constraints import Check
+from quorate.objects.values.floats import warn_of_floats
 from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, classes_of, type_of
-from quorate.objects.values.judged import running
 from quorate.objects.values.scopes import OpenScope, Scope
 from quorate.objects.values.typed import NO_CODEC, UNHANDLED, TypedCodec
 
@@ -49,7 +49,7 @@ class Contents:
     migrate: Callable[[Entry], Entry] | None = None
     """Applies pending migrations to an entry."""
     is_lenient: bool = False
-    """Whether to allow format 2 usage that a `dict` rejects (`objects.evolution.migrations.Catalogue.lenient`)."""
+    """Whether to allow format 2 usage that a `dict` rejects (`objects.schema.migrations.Catalogue.lenient`)."""
     converts: bool = False
     """Whether values are converted to their annotation when they are stored, as state format 2 did."""
     is_migrating: bool = False
@@ -59,7 +59,7 @@ class Contents:
     is_strict: bool = False
     """Whether a stored value is rejected if it no longer fits its class's definition."""
     own_stamp: int | None = None
-    """The id of the values' annotation (`objects.evolution.conversions`), or None to use its checksum."""
+    """The id of the values' annotation (`objects.schema.conversions`), or None to use its checksum."""
     convert: Callable[[bytes, int], tuple[Any, str]] | None = None
     """Decodes and converts a value stored under an older annotation. Returns (value, error text), or raises Misfit."""
     typed: TypedCodec = NO_CODEC
@@ -67,7 +67,7 @@ class Contents:
     code.
     """
     check: Check | None = None
-    """What a changed entry must satisfy beyond its type (`objects.enforcement`)."""
+    """What a changed entry must satisfy beyond its type (`objects.declaration.enforcement`)."""
     key_check: Check | None = None
 
     @cached_property

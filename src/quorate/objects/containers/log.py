@@ -222,7 +222,8 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
         self._rows.put(self._head_key, encode(_Ends(places.start, places.stop, ends.prefix)))
 
     def _page(self, cursor: str | None, count: int) -> tuple[list[tuple[Any, Any]], str | None]:
-        """Return a page of (index, item) pairs for `objects.inspection`, and the next cursor, or None at the end."""
+        """Return a page of (index, item) pairs for `objects.engine.inspection`, and the next cursor, or None at the
+        end."""
         if cursor is not None and not re.fullmatch("[0-9]{1,18}", cursor):
             raise LookupError("the cursor of a Log is the index of an item")
         indexes = range(len(self))[int(cursor or 0) :][:count]

@@ -27,7 +27,6 @@ from typing import Any, Final, Generic, Self, TypeVar, cast
 import msgspec
 from msgspec.structs import replace
 
-from quorate.objects import calls
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
 from quorate.objects.rows import ALIAS, Entry, Rows, discard, encode, new_prefix, read_entry
 from quorate.objects.values import codec
@@ -35,6 +34,7 @@ from quorate.objects.values.forms import EVERY_SECOND, Form, add_form, paired, p
 from quorate.objects.values.hints import VARIABLE, Misfit
 from quorate.objects.values.instances import StandIn, member_name, parts_of
 from quorate.objects.values.keys import OWN_PLACE, changed_classes, lookalikes, marks_of, place_of
+from quorate.objects.wire import calls
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
@@ -190,7 +190,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return repr(self.copy())
 
     def _page(self, cursor: str | None, count: int) -> tuple[list[tuple[Any, Any]], str | None]:
-        """Return a page of (key, value) pairs for `objects.inspection`, and the next cursor, or None at the end."""
+        """Return a page of (key, value) pairs for `objects.engine.inspection`, and the next cursor, or None at the
+        end."""
         head, items = self._head(), list[tuple[Any, Any]]()
         place = head.first
         if cursor is not None:

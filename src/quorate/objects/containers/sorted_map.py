@@ -1,7 +1,7 @@
 """`quorate.SortedMap`: the rows of a `Map`, and an index. So a field can change between the two, and no entry moves.
 
 An index key is an entry's sort key followed by its place. Its value is the offset of the place.
-The entries that a `Map` has left are indexed from the newest to the oldest (`objects.evolution.indexing`).
+The entries that a `Map` has left are indexed from the newest to the oldest (`objects.storage.indexing`).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from quorate import features
 from quorate.errors import IndexNotReady
 from quorate.objects.containers.index import END, FANOUT, Index
 from quorate.objects.containers.map import Map
-from quorate.objects.evolution.outdated import OUTDATED, fail_call
+from quorate.objects.outdated import OUTDATED, fail_call
 from quorate.objects.rows import Entry, new_prefix
 from quorate.objects.surroundings import has_feature
 from quorate.objects.values.display import alternatives, item_types

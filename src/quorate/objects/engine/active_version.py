@@ -10,20 +10,20 @@ from quorate.contract.authority import Authority
 from quorate.contract.tracking import EVERYTHING
 from quorate.core.ports import Context
 from quorate.errors import NotReady
-from quorate.objects import timers
-from quorate.objects.builtin_methods import VERSION, arguments_of_service
-from quorate.objects.calls import (
+from quorate.objects.code.versions import Versions
+from quorate.objects.coordination.leases import ABANDONED
+from quorate.objects.declaration.builtin_methods import VERSION, arguments_of_service
+from quorate.objects.declaration.classes import Kind
+from quorate.objects.determinism.environment import set_portable
+from quorate.objects.engine.losses import losses_of_upgrade
+from quorate.objects.engine.permissions import names_caller
+from quorate.objects.engine.served import Served
+from quorate.objects.rows import ChangedRows
+from quorate.objects.schema.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
+from quorate.objects.storage import timers
+from quorate.objects.wire.calls import (
     Call,
 )
-from quorate.objects.classes import Kind
-from quorate.objects.code.environment import set_portable
-from quorate.objects.code.versions import Versions
-from quorate.objects.evolution.losses import losses_of_upgrade
-from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
-from quorate.objects.leases import ABANDONED
-from quorate.objects.permissions import names_caller
-from quorate.objects.rows import ChangedRows
-from quorate.objects.served import Served
 from quorate.state import Table
 
 VERSION_KEY: Final = b"\0version"

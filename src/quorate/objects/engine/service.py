@@ -26,9 +26,27 @@ from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, KeyReused, NotReady, TooManyKeys
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
-from quorate.objects import leases, lock_queues, outcomes, timers
-from quorate.objects.builtin_methods import OF_SERVICE
-from quorate.objects.calls import (
+from quorate.objects.code.versions import Versions
+from quorate.objects.coordination import leases, lock_queues
+from quorate.objects.declaration.builtin_methods import OF_SERVICE
+from quorate.objects.declaration.classes import Kind
+from quorate.objects.engine import outcomes, ticks
+from quorate.objects.engine.active_version import TOKEN_FLOOR_KEY, VERSION_KEY, ActiveVersion
+from quorate.objects.engine.direct import Request, begin_request, is_exempt, plans_of
+from quorate.objects.engine.equal_calls import canonical_form
+from quorate.objects.engine.execution import ROW_WORK, Execution, method_of
+from quorate.objects.engine.growth import no_space, outgrows, refuse_growth
+from quorate.objects.engine.naming import targets_of
+from quorate.objects.engine.output import OUTPUT
+from quorate.objects.engine.samples import sample_call
+from quorate.objects.engine.served import Served
+from quorate.objects.outdated import is_outdated
+from quorate.objects.proxy.idempotency import Keyed, read_keyed, with_key
+from quorate.objects.rows import ChangedRows
+from quorate.objects.schema.migrations import CATALOGUE, read_catalogue
+from quorate.objects.storage import indexing, timers
+from quorate.objects.surroundings import Surroundings, current_surroundings, is_refusal, surround
+from quorate.objects.wire.calls import (
     WITH_TYPES,
     Call,
     RaisedWithFrames,
@@ -39,27 +57,9 @@ from quorate.objects.calls import (
     encode,
     encode_plain,
 )
-from quorate.objects.checks.samples import sample_call
-from quorate.objects.classes import Kind
-from quorate.objects.code.versions import Versions
-from quorate.objects.direct import Request, begin_request, is_exempt, plans_of
-from quorate.objects.engine import ticks
-from quorate.objects.engine.active_version import TOKEN_FLOOR_KEY, VERSION_KEY, ActiveVersion
-from quorate.objects.equal_calls import canonical_form
-from quorate.objects.evolution import indexing
-from quorate.objects.evolution.migrations import CATALOGUE, read_catalogue
-from quorate.objects.evolution.outdated import is_outdated
-from quorate.objects.exceptions import write_exception
-from quorate.objects.execution import ROW_WORK, Execution, method_of
-from quorate.objects.growth import no_space, outgrows, refuse_growth
-from quorate.objects.idempotency import Keyed, read_keyed, with_key
-from quorate.objects.naming import targets_of
-from quorate.objects.output import OUTPUT
-from quorate.objects.rows import ChangedRows
-from quorate.objects.served import Served
-from quorate.objects.surroundings import Surroundings, current_surroundings, is_refusal, surround
-from quorate.objects.tracebacks import portable_frames
-from quorate.objects.untyped_errors import encode_undecodable, encode_untyped
+from quorate.objects.wire.exceptions import write_exception
+from quorate.objects.wire.tracebacks import portable_frames
+from quorate.objects.wire.untyped_errors import encode_undecodable, encode_untyped
 from quorate.services.registry import Description
 from quorate.services.table import TableService
 

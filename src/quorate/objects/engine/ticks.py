@@ -8,14 +8,14 @@ from quorate import features
 from quorate.contract.call_log import TIMER
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
-from quorate.objects import outcomes, timers
-from quorate.objects.calls import encode_plain
-from quorate.objects.evolution import indexing
-from quorate.objects.execution import Execution
-from quorate.objects.growth import outgrows
+from quorate.objects.engine import outcomes
+from quorate.objects.engine.execution import Execution
+from quorate.objects.engine.growth import outgrows
+from quorate.objects.engine.served import Served
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
-from quorate.objects.served import Served
+from quorate.objects.storage import indexing, timers
 from quorate.objects.surroundings import Surroundings, surround
+from quorate.objects.wire.calls import encode_plain
 from quorate.state import Table
 
 if TYPE_CHECKING:

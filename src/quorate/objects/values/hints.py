@@ -273,7 +273,7 @@ class Collection(Type):
     a set matches only a set annotation: other code would iterate over it, in an order that differs between replicas."""
 
     keeps_class = False
-    """Whether `adapt` keeps the collection's class and converts only its items (`objects.evolution.sketches`)."""
+    """Whether `adapt` keeps the collection's class and converts only its items (`objects.schema.sketches`)."""
 
     def __init__(self, hint: Any, cls: type, parts: tuple[Type, ...]) -> None:
         super().__init__(hint, f"{cls.__name__}[{', '.join(part.name for part in parts)}]")

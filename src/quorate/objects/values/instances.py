@@ -20,9 +20,9 @@ from typing import Any, Final, NamedTuple, NoReturn
 import msgspec
 
 from quorate import features
-from quorate.objects import descriptors
-from quorate.objects.evolution.outdated import OUTDATED, mark_outdated
+from quorate.objects.outdated import OUTDATED, mark_outdated
 from quorate.objects.surroundings import REFUSAL, has_feature
+from quorate.objects.values import descriptors
 from quorate.objects.values.messages import equal_everywhere
 from quorate.objects.values.records import (
     allows_extras,
@@ -122,7 +122,7 @@ class Layout:
         self._attributes: Final = {} if base is tuple else self.fields | (_OF_PYDANTIC if is_model(cls) else {})
         managed = () if is_model(cls) else (name for name in self._attributes if name in own - {*self._slots})
         self.descriptors: Final = {name: members[name] for name in managed if isdatadescriptor(members[name])}
-        """The descriptors and properties that manage fields (`objects.descriptors`)."""
+        """The descriptors and properties that manage fields (`objects.values.descriptors`)."""
         is_constructed = issubclass(cls, msgspec.Struct) and hasattr(cls, "__post_init__")
         self.may_not_read_back: Final = bool(self.descriptors) or is_constructed
         """Whether reconstructing an instance runs user code."""

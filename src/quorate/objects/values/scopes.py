@@ -41,15 +41,16 @@ def _is_there_by_chance(key: str, cls: type, names: dict[str, Any]) -> bool:
 
 
 Homes = dict[str, list[list[str]]]
-"""Maps a class name to the module history of each class so named (`objects.evolution.moves`)."""
+"""Maps a class name to the module history of each class so named (`objects.schema.moves`)."""
 Renamed = dict[str, list[str]]
-"""Maps a removed class's name to its possible new names (`objects.evolution.moves`). An ambiguous name is keyed as
+"""Maps a removed class's name to its possible new names (`objects.schema.moves`). An ambiguous name is keyed as
 `module:name`."""
 _NAMED_IN_REPLIES: Final = {
     "quorate.batteries": "quorate.batteries",
     "quorate.objects.hints": "quorate.objects.values.hints",
     "quorate.objects.instances": "quorate.objects.values.instances",
-    "quorate.objects.upgrade": "quorate.objects.evolution.upgrade",
+    "quorate.objects.model_input": "quorate.objects.values.model_input",
+    "quorate.objects.upgrade": "quorate.objects.storage.upgrade",
 }
 """Maps the module names that replies and stored values contain to the modules that define those classes. A client
 imports them on demand, as `import quorate` does not load them."""

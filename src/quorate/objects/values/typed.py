@@ -2,8 +2,8 @@
 
 They handle only values of exactly the declared types, for which they give the same bytes and values as
 `objects.values.codec`. The caller falls back to that for everything else, so it alone words the errors.
-They run no user code, which `objects.direct` relies on. A stored value that they can read encodes to the same bytes
-again, so containers detect a change by comparing bytes.
+They run no user code, which `objects.engine.direct` relies on. A stored value that they can read encodes to the same
+bytes again, so containers detect a change by comparing bytes.
 """
 
 from __future__ import annotations

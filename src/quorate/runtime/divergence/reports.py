@@ -13,7 +13,7 @@ from quorate.contract.call_log import OPERATION, RESULT, TIMER, WRITE, Record, d
 from quorate.core.replay import Replay
 from quorate.messages.batch_report import TEXT_MAX, BatchReport, CallReport, Output
 from quorate.messages.protocol import Request
-from quorate.objects.naming import UNREADABLE, Fields, Target, show_answer, targets_of
+from quorate.objects.engine.naming import UNREADABLE, Fields, Target, show_answer, targets_of
 from quorate.objects.rows import Rows, encode
 from quorate.runtime.disk.attempts import show_operation
 

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from quorate.host import system
-from quorate.objects.calls import Returned, decode_answer
+from quorate.objects.wire.calls import Returned, decode_answer
 from quorate.services.conformance.plan import Plan, Step, new_service
 
 CPU_SECONDS: Final = 5

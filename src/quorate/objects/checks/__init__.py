@@ -1,1 +1,0 @@
-"""Checks for non-determinism, in the source and at run time."""

@@ -1,0 +1,1 @@
+"""The replicas' side of the batteries: lock queues, leases and deliveries."""

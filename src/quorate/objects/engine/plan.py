@@ -1,0 +1,179 @@
+"""What an upgrade changes, and what looks like a mistake in it.
+
+The administrator's process works this out from the cluster's catalogue. So it is no replicated result, and may improve
+without a new state format.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import product
+from typing import Final, NamedTuple
+
+from quorate import features
+from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.fingerprints import name_of_migration
+from quorate.objects.engine.declarations import unsupported_annotations
+from quorate.objects.engine.losses import hidden_by_properties
+from quorate.objects.schema.migrations import Catalogue, History, likely_mistakes, updated
+from quorate.objects.schema.near_misses import misplaced
+from quorate.objects.schema.record_changes import RecordChange, record_changes
+from quorate.objects.values.annotations import excluded_fields
+from quorate.objects.values.hints import classes_of
+from quorate.objects.values.scopes import Renamed
+
+_OLD_RULES: Final = (
+    "version {version} keeps the rules of the state format in which it was activated. For those of format "
+    "{state_format}, such as enforced checks and `exclude=True`, make a new version: change the source, if only by a "
+    "comment, and run `quorate stage` and `quorate upgrade` with MODULE"
+)
+
+
+class Plan(NamedTuple):
+    """The preview of an upgrade, as lines of text."""
+
+    changes: Sequence[str] = ()
+    warnings: Sequence[str] = ()
+    objections: Sequence[str] = ()
+    """Reasons why replicas will refuse the upgrade. They may find more, as they also check stored objects and
+    timers.
+    """
+    unreadable: Sequence[str] = ()
+    """Stored records that the version could not read. The commands refuse it, like a class's field without default."""
+    may_lose_values: bool = False
+    """Whether one of the warnings is about a field, an enum member or a migration that would be lost or misread."""
+
+
+def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, state_format: int) -> Plan:
+    """Return the changes, warnings and objections for an upgrade to *kinds*."""
+    after, objections = updated(before, kinds, version, state_format)
+    own = {after.name_of(kind): kind for kind in kinds.values() if not kind.is_built_in}
+    in_force = [name for name, one in before.classes.items() if one.declared and one.declared.version == before.version]
+    changes = [f"{name}: class removed" for name in in_force if name not in own]
+    warnings, losses, unreadable = unsupported_annotations(kinds), misplaced(list(own.values())), list[str]()
+    for name, kind in own.items():
+        if name not in in_force:
+            changes.append(f"{name}: class added")
+        if (history := before.classes.get(name)) is not None:
+            comparison = _Comparison(name, kind, history, after.classes[name], after.renamed)
+            changes += comparison.changes()
+            losses += (*likely_mistakes(history, kind), *comparison.losses(), *comparison.repetitions())
+            unreadable += comparison.unreadable()
+            if history.declared is not None and after.classes[name].level <= history.level:
+                losses += hidden_by_properties(name, history.declared.fields, kind)
+    for member in _removed_members(before, after):
+        changes.append(f"{member}: member removed")
+        losses.append(f"stored values with `{member}` could not be read: keep that name as an alias, or migrate them")
+    changes += _new_rules(before, after, own.values())
+    if version == before.version and before.version_format < features.VERSION_FORMAT <= state_format:
+        warnings.append(_OLD_RULES.format(version=version, state_format=state_format))
+    return Plan(changes, warnings + losses + unsorted_sets(kinds), objections, unreadable, bool(losses))
+
+
+def _removed_members(before: Catalogue, after: Catalogue) -> Iterator[str]:
+    """Members of an enum are stored by name."""
+    for enum, members in after.enums.items():
+        yield from (f"{enum}.{name}" for name in before.enums.get(enum, ()) if name not in members)
+
+
+def _new_rules(before: Catalogue, after: Catalogue, kinds: Iterable[Kind]) -> list[str]:
+    """Describe the rules of a newer state format that begin with this version."""
+    changes = []
+    if after.is_portable and not before.is_portable:
+        changes.append("methods run in UTC and the C locale from this version on")
+    if after.has_agreed_values and not before.has_agreed_values:
+        changes.append("clocks and `random` give agreed values in methods from this version on, and entropy is refused")
+    elif before.version_format < features.SEPARATE_DRAWS <= after.version_format:
+        changes.append("`random` no longer shares its numbers with `quorate.random()` from this version on")
+    is_hiding_new = before.version_format < features.EXCLUDED_FIELDS <= after.version_format
+    types = (method.returns for kind in kinds for method in kind.methods.values())
+    for cls in sorted(set(classes_of(types)), key=lambda cls: cls.__name__) if is_hiding_new else ():
+        changes += (
+            f"{cls.__name__}.{name}: no longer sent as JSON (exclude=True)" for name in sorted(excluded_fields(cls))
+        )
+    return changes
+
+
+def unsorted_sets(kinds: Mapping[str, Kind]) -> list[str]:
+    """Return warnings about sets in *kinds* whose iteration order would differ between replicas."""
+    return sorted({text for kind in kinds.values() for text in (kind.unsorted_loop, kind.unsorted_dump()) if text})
+
+
+class _Comparison:
+    """Compares a class's fields, and the records in them, with those of the version in force."""
+
+    def __init__(self, title: str, kind: Kind, before: History, after: History, renamed: Renamed) -> None:
+        self._title, self._kind = title, kind
+        self._old, self._new = ({} if one.declared is None else one.declared.fields for one in (before, after))
+        self._earlier = before.migrations
+        self._running = [one for one in after.migrations[before.level : after.level] if not one.is_abandoned]
+        self._withdrawn = before.migrations[after.level : before.level]
+        self._records: dict[str, list[RecordChange]] = {
+            name: list(record_changes(kind, name, before.annotations[name][-1].sketch, renamed))
+            for name, stamp in self._new.items()
+            if self._old.get(name, stamp) != stamp
+        }
+
+    def changes(self) -> Iterator[str]:
+        yield from (f"{self._title}.{name}: field removed" for name in self._old if name not in self._new)
+        for name, stamp in self._new.items():
+            if stamp != self._old.get(name):
+                change = "changed" if name in self._old else "added"
+                yield f"{self._title}.{name}: field {change} ({self._kind.types[name].name})"
+                yield from (f"  {line}" for one in self._records.get(name, ()) for line in one.lines())
+        for one in self._running:
+            each, method = "entry" if one.target else "object", f"{self._title}.{name_of_migration(one.target)}"
+            yield f'{method}: migration "{one.name}" will run when each {each} is next used'
+        for one in self._withdrawn:
+            method = f"{self._title}.{name_of_migration(one.target)}"
+            yield f'{method}: migration "{one.name}" is withdrawn, and migrated data is rejected'
+
+    def losses(self) -> Iterator[str]:
+        """Report removed fields that no migration reads."""
+        if lost := self._unread([name for name in self._old if name not in self._new], ""):
+            yield _loss(self._title, lost, [name for name in self._new if name not in self._old], "")
+        for name, changes in self._records.items():
+            target = self._target_of(name)
+            for one in changes:
+                if lost := self._unread(one.removed, target):
+                    yield _loss(f"{one.record.name} in {self._title}.{name}", lost, one.added, target)
+
+    def repetitions(self) -> Iterator[str]:
+        """Report migrations whose code has already run under another name."""
+        for new, old in product(self._running, self._earlier):
+            if new.target == old.target and new.name != old.name and new.without_names == old.without_names:
+                yield (
+                    f'{self._title}.{name_of_migration(new.target)} has already run as "{old.name}", and would run '
+                    f'again as "{new.name}": if that is not meant, give it its old name'
+                )
+
+    def _unread(self, fields: list[str], target: str) -> list[str]:
+        """The fields that no migration reads. Reading one takes its name as a string, perhaps in a helper."""
+        sources = b"\n".join(self._kind.sources.values()) if self._is_migrated(target) else b""
+        return [name for name in fields if not re.search(f"[\"']{name}[\"']".encode(), sources)]
+
+    def unreadable(self) -> Iterator[str]:
+        """Report stored records that would not fit. `upgrade` counts for a container too, as it may refill that."""
+        for name, changes in self._records.items():
+            if not (self._is_migrated(target := self._target_of(name)) or self._is_migrated("")):
+                problem = f"the stored values of {self._title}.{name} could not be read"
+                for misfit in (misfit for one in changes for misfit in one.misfits()):
+                    yield f"{problem}, as {misfit}, or write the migration `{name_of_migration(target)}`"
+
+    def _target_of(self, field: str) -> str:
+        return field if field in self._kind.containers else ""
+
+    def _is_migrated(self, target: str) -> bool:
+        """A rollback counts too: it returns to the fields that the values which were not migrated still have."""
+        return any(one.target == target for one in (*self._running, *self._withdrawn))
+
+
+def _loss(title: str, removed: list[str], added: list[str], target: str) -> str:
+    old, new = (", ".join(f"`{name}`" for name in names) for names in (removed, added))
+    if not added:
+        return f"{title} loses {old}, with the stored values"
+    return (
+        f"{title} loses {old} and gains {new}. If that is a renaming, the stored values are replaced by the default: "
+        f"copy them in the migration `{name_of_migration(target)}`"
+    )

@@ -1,1 +1,0 @@
-"""Migrations and conversions between versions of a class."""

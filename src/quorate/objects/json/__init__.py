@@ -1,0 +1,1 @@
+"""Converts JSON to annotated values, and describes annotations as JSON Schema."""

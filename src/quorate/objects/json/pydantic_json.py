@@ -1,0 +1,281 @@
+"""Lets pydantic judge the JSON for an annotation that involves it, in class versions of state format 6.
+
+What only Quorate spells so is rewritten first: a field's Python name for its alias, an enum member's name, `$type`,
+pairs for a dictionary, and base64. Where pydantic's JSON cannot say the same, it gets Python's values instead.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from contextlib import suppress
+from decimal import Decimal
+from enum import Enum
+from functools import cache
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from quorate.objects.json.from_json import PLACE, Reader, constructor_parameters, has_tag, members_of, required_fields
+from quorate.objects.validation.validators import Schema, Validator, nodes_of
+from quorate.objects.values.annotations import (
+    declares_check,
+    field_hints,
+    involves_pydantic,
+    is_pydantic_class,
+    is_pydantic_type,
+)
+from quorate.objects.values.display import alternatives, item_types, tag_of
+from quorate.objects.values.hints import (
+    ANY,
+    Choice,
+    Collection,
+    Constrained,
+    Dictionary,
+    Either,
+    Misfit,
+    Record,
+    Scalar,
+    Type,
+)
+from quorate.objects.values.instances import layout_of
+from quorate.objects.values.records import is_root_model
+
+_BITS_MAX: Final = 4096
+"""Maximum bits of an integer that is written as JSON; Python refuses much longer ones."""
+
+
+def json_validator(hint: Any, title: str) -> Validator | None:
+    """The validator for `validate_json`, or None if pydantic has no part in the annotation or cannot judge all."""
+    validator = Validator(hint, title)
+    return validator if declares_check(hint) or (involves_pydantic(hint) and not validator.problem) else None
+
+
+def validate_json(validator: Validator | None, declared: Type, value: Any, path: str) -> Any:
+    """Convert parsed JSON, whose fractions are `Decimal`. Raises Misfit, or what pydantic and its validators raise."""
+    return _Respeller().validate(validator, declared, value, path)
+
+
+_of_field: Final[Callable[[type, str], Validator | None]] = cache(
+    lambda cls, name: json_validator(field_hints(cls)[name], f"{cls.__name__}.{name}")
+)
+_of_record: Final[Callable[[Record], Validator]] = cache(lambda record: Validator(record.hint, record.name))
+
+
+class _Members(NamedTuple):
+    """How pydantic reads the JSON object of one class."""
+
+    keys: dict[str, str | None]
+    """The member for each field. It is None for one that only an `AliasPath` leads to."""
+    own: dict[str, str | None]
+    """The field for each member that it reads. It is None for the start of an `AliasPath`."""
+    written: dict[str, str | None]
+    """The field for each other member of its output. It is None for a computed field."""
+    allows_extras: bool
+
+
+@cache
+def _members_in(validator: Validator) -> dict[type, _Members]:
+    found = {}
+    for node in (node for node in nodes_of(validator.schema) if node["type"] in ("model", "dataclass", "typed-dict")):
+        inner = node
+        while "schema" in inner:
+            inner = inner["schema"]
+        if "fields" in inner and not node.get("root_model"):
+            found[node.get("cls", dict)] = _members_of(inner, node.get("config", {}))
+    return found
+
+
+def _members_of(node: Schema, config: Schema) -> _Members:
+    fields = node["fields"] if type(node["fields"]) is dict else {one["name"]: one for one in node["fields"]}
+    found = _Members({}, {}, {}, node.get("extra_behavior", config.get("extra_fields_behavior")) == "allow")
+    for name, field in fields.items():
+        alias = field.get("validation_alias", name) if config.get("validate_by_alias", True) else name
+        paths = [[alias]] if type(alias) is str else alias if type(alias[0]) is list else [alias]
+        paths = paths + [[name]] * config.get("validate_by_name", False)
+        found.keys[name] = next((path[0] for path in paths if len(path) == 1), None)
+        found.own.update({path[0]: name if len(path) == 1 else None for path in paths} | found.own)
+        found.written[field.get("serialization_alias", name)] = name
+    for one in node.get("computed_fields", ()):
+        found.written.update(dict.fromkeys((one["property_name"], one.get("alias", one["property_name"]))))
+    return found
+
+
+class _Respeller(Reader):
+    """Rewrites JSON for a validator. Without one, as inside a class that pydantic does not know, it converts."""
+
+    _validator: Validator | None = None
+    _by_name: bool | None = None
+
+    def validate(self, validator: Validator | None, declared: Type, value: Any, path: str) -> Any:
+        outer, self._validator, self._by_name = (self._validator, self._by_name), validator, None
+        try:
+            core = None if validator is None else validator.core
+            given, by_name = self.convert(declared, value, path), self._by_name
+        finally:
+            self._validator, self._by_name = outer
+        try:
+            if core is None:
+                return given
+            if _is_json(given):
+                return core.validate_json(json.dumps(given), by_name=by_name)
+            return core.validate_python(given, strict=False, by_name=by_name)
+        except Exception as error:
+            vars(error)[PLACE] = path, None
+            raise
+
+    def _field(self, record: Record, name: str, value: Any, path: str) -> Any:
+        return self.validate(_of_field(record.cls, name), record.fields[name], value, path)
+
+    def _dispatch(self, declared: Type, value: Any, path: str) -> Any:
+        if self._validator is None and isinstance(declared, Record) and is_pydantic_class(declared.cls):
+            return self.validate(_of_record(declared), declared, value, path)
+        if self._validator is None:
+            return super()._dispatch(declared, value, path)
+        match declared:
+            case Either() | Constrained():
+                return self._alternative(alternatives(declared), value, path)
+            case Record() if _takes(declared, value):
+                return self._object(declared, value, path)
+            case Dictionary() if type(value) is list:
+                return self.validate(None, declared, value, path)
+            case Dictionary() if type(value) is dict:
+                of_key, of_value = declared.parts
+                members = ((name, item, f"{path}.{name}") for name, item in members_of(value, path))
+                return {self.convert(of_key, key, at): self.convert(of_value, item, at) for key, item, at in members}
+            case Collection() if type(value) is list:
+                return self._items(declared, value, path)
+        return self._plain(value, path) if (own := self._own_scalar(declared, value, path)) is None else own
+
+    def _plain(self, value: Any, path: str) -> Any:
+        if type(value) is dict:
+            return {name: self.convert(ANY, item, f"{path}.{name}") for name, item in members_of(value, path)}
+        if type(value) is list:
+            return self._items(ANY, value, path)
+        if type(value) is Decimal and not value.is_snan():
+            return float(value)
+        if value is not None and type(value) not in (str, int, float, bool):
+            raise Misfit("Expected JSON", path)
+        return value
+
+    def _items(self, declared: Type, value: list[Any], path: str) -> list[Any]:
+        pairs = enumerate(zip(item_types(declared, value), value, strict=False))
+        return [self.convert(one, item, f"{path}[{index}]") for index, (one, item) in pairs]
+
+    def _own_scalar(self, declared: Type, value: Any, path: str) -> Any:
+        """Return what pydantic needs for a scalar that it would misread or refuse, or else None."""
+        if declared.hint is Decimal and type(value) is Decimal:
+            return str(value)  # with all its digits
+        if isinstance(declared, Choice) or (isinstance(declared, Scalar) and _has_own_spelling(declared.hint, value)):
+            with suppress(Misfit):
+                made = self.validate(None, declared, value, path)
+                is_plain_member = isinstance(made, Enum) and type(made.value) in (str, int) and type(declared) is Scalar
+                return made.value if is_plain_member else made
+        return None
+
+    def _alternative(self, options: list[Type], value: Any, path: str) -> Any:
+        """Respell a value for the member of a union that it means. Of records, only one may fit."""
+        records = [one for one in options if isinstance(one, Record) and _takes(one, value)]
+        for tagged in (one for one in records if len(records) > 1 and has_tag(one, value)):
+            return self.validate(_of_record(tagged), tagged, value, path)
+        collections = [one for one in options if isinstance(one, Collection) and _takes(one, value)]
+        collections.sort(key=lambda one: isinstance(one, Dictionary))
+        fitting, misfits = {}, []
+        for option in (*records, *collections):
+            try:
+                fitting[option] = self.convert(option, value, path)
+            except Misfit as misfit:
+                misfits.append(misfit)
+        records = [one for one in records if one in fitting]
+        if len(records) > 1 and len(records := [one for one in records if self._accepts(one, value, path)]) > 1:
+            tags = " or ".join('"{}": "{}"'.format(*tag_of(one)) for one in records)
+            raise Misfit(f"Several classes fit: add {tags}", path)
+        if fitting:
+            return fitting[(*records, *fitting)[0]]
+        if misfits and not any(one.hint is Any for one in options):
+            raise max(misfits, key=lambda one: len(one.args[1]))
+        hints = [one.hint for one in options]
+        if type(value) is Decimal and Decimal in hints and str in hints:  # its digits would stay text
+            return value
+        is_declared = type(value) in hints and type(value) is not Decimal
+        spellings = () if is_declared else (self._own_scalar(one, value, path) for one in options)
+        return next((one for one in spellings if one is not None), self._plain(value, path))
+
+    def _accepts(self, record: Record, value: Any, path: str) -> bool:
+        with suppress(Misfit, ValueError):
+            self.validate(_of_record(record), record, value, path)
+            return True
+        return False
+
+    def _object(self, record: Record, value: Any, path: str) -> Any:
+        assert self._validator is not None
+        if is_root_model(record.cls):
+            is_wrapped = type(value) is dict and [name for name in value if name != "$type"] == ["root"]
+            return self.convert(record.fields["root"], value["root"] if is_wrapped else value, path)
+        if _is_unknown(record):
+            return self.validate(None, record, value, path)
+        if type(value) is list:
+            return self._items(record, value, path)
+        if later := [name for name in record.fields if name in value and name not in constructor_parameters(record)]:
+            return self._with_later_fields(record, value, later, path)
+        names: dict[str, str | None] = {name: name for name in record.fields}
+        members = _members_in(self._validator).get(record.cls) or _Members(names, names, {}, True)
+        given = {name: item for name, item in members_of(value, path) if (name, item) != tag_of(record)}
+        return self._members(record, members, given, path)
+
+    def _with_later_fields(self, record: Record, value: dict[str, Any], later: list[str], path: str) -> Any:
+        """Make a dataclass, and then set its fields with `init=False`, which pydantic would refuse."""
+        others = {name: item for name, item in value.items() if name not in later}
+        made = self.validate(_of_record(record), record, others, path)
+        for name in later:
+            object.__setattr__(made, name, self._field(record, name, value[name], f"{path}.{name}"))
+        return made
+
+    def _members(self, record: Record, members: _Members, given: dict[str, Any], path: str) -> dict[str, Any]:
+        # An alias may be another field's name, so the other members decide which spelling an object uses.
+        uses_names = any(key in members.keys and key not in members.own for key in given)
+        respelled, seen = {}, set()
+        for key, item in given.items():
+            at, name = f"{path}.{key}", members.own.get(key)
+            if (uses_names and key in members.keys) or (key in members.written and key not in members.own):
+                if (name := key if key in members.keys else members.written[key]) is None:
+                    continue
+                self._by_name = self._by_name or members.keys[name] is None or None
+                key = members.keys[name] or name
+            elif key not in members.own and not members.allows_extras:
+                raise Misfit(f"{record.name} has only these fields: {', '.join(record.fields)}", at)
+            if name is not None and name in seen:
+                raise Misfit(f"The field {name} is given twice", at)
+            seen.add(name)
+            respelled[key] = self.convert(record.fields.get(name or "", ANY), item, at)
+        varying = layout.optional.intersection(required_fields(record)) if (layout := layout_of(record.cls)) else set()
+        for name in sorted(varying - seen):
+            raise Misfit(f"Missing required field of {record.name}", f"{path}.{name}")
+        return respelled
+
+
+def _has_own_spelling(cls: type, value: Any) -> bool:
+    if cls is int:  # one from 2^53 travels as text, also to a strict field
+        return type(value) is Decimal or (type(value) is str and (len(value) >= len(str(2**53)) or "x" in value))
+    is_users = layout_of(cls) is not None and not is_pydantic_type(cls)
+    return is_users or cls is bytearray or (cls is bytes and type(value) is dict)
+
+
+def _is_unknown(record: Record) -> bool:
+    return issubclass(record.cls, msgspec.Struct) or hasattr(record.cls, "__attrs_attrs__")
+
+
+def _takes(declared: Record | Collection, value: Any) -> bool:
+    """Whether a JSON value has the shape of a record or a collection."""
+    if isinstance(declared, Record):
+        is_array = type(value) is list and issubclass(declared.cls, tuple | msgspec.Struct)
+        return is_array or type(value) is dict or (is_root_model(declared.cls) and value is not None)
+    return type(value) is list or (type(value) is dict and isinstance(declared, Dictionary))
+
+
+def _is_json(value: Any) -> bool:
+    if type(value) is dict:
+        return all(type(key) is str and _is_json(item) for key, item in value.items())
+    if type(value) is list:
+        return all(map(_is_json, value))
+    return value is None or type(value) in (str, float, bool) or (type(value) is int and value.bit_length() < _BITS_MAX)

@@ -1,0 +1,1 @@
+"""The replicated history of each class's versions, and the conversions between them."""

@@ -1,0 +1,1 @@
+"""Enforces the constraints that annotations and records declare beyond their types."""

@@ -1,0 +1,201 @@
+"""What `quorate upgrade` says about a new version."""
+
+import pytest
+
+from quorate.objects.engine.json_calls import encode_call
+from quorate.objects.values import codec
+from quorate.objects.values.scopes import Scope
+from quorate.objects.wire.calls import decode_answer
+from support.objects.migrations import HEAD, with_libraries
+
+BEFORE = "euros: int = 0\nkept: int = 0\ntags: list[str] = []\nlog: quorate.Log[int] = quorate.Log()\n"
+AFTER = """cents: int = 0\nkept: int = 0\ntags: set[str] = set()\nlog: quorate.Log[str] = quorate.Log()
+@quorate.migration("cents")
+def upgrade(self, old): self.cents = 100 * old["euros"]
+@staticmethod
+@quorate.migration("text")
+def upgrade_log(old): return str(old)
+"""
+
+
+def test_fields_and_migrations_are_listed(bank_of):
+    bank = bank_of(BEFORE)
+    assert bank.plan(AFTER).changes == [
+        "Account.euros: field removed",
+        "Account.cents: field added (int)",
+        "Account.tags: field changed (set[str])",
+        "Account.log: field changed (Log[str])",
+        'Account.upgrade_log: migration "text" will run when each entry is next used',
+        'Account.upgrade: migration "cents" will run when each object is next used',
+    ]
+    bank.switch(AFTER)
+    assert bank.plan(AFTER + "# a comment") == ([], [], [], [], False)
+    assert '"cents" is withdrawn' in bank.plan(BEFORE).changes[-1]
+
+
+def test_classes_and_objections_are_listed(bank_of):
+    bank = bank_of(BEFORE)
+    assert bank.plan("", HEAD.replace("Account", "Purse")).changes == ["Account: class removed", "Purse: class added"]
+    assert "no Map or Log any more" in bank.plan("log: list[int] = []").objections[0]
+
+
+RECORDS = {
+    "dataclass": "@dataclass\nclass Cert:",
+    "pydantic": "class Cert(pydantic.BaseModel):",
+    "slots": "@dataclass(slots=True)\nclass Cert:",
+    "tuple": "class Cert(NamedTuple):",
+    "dict": "class Cert(TypedDict):",
+}
+CERTS = """certs: quorate.Map[str, list[Box | None]] = quorate.Map()
+@quorate.reads
+def get(self) -> Cert: return self.certs["a"][0].cert
+"""
+MIGRATION = "@staticmethod\ndef upgrade_certs(old): return old"
+OLD = "name: str; revoked: bool = False"
+
+
+def head(fields, kind="dataclass"):
+    records = f"from typing import *\n{RECORDS[kind]}\n    {fields}\n@dataclass\nclass Box:\n    cert: Cert\n"
+    return with_libraries(HEAD.replace("@quorate.replicated", records + "@quorate.replicated"))
+
+
+def with_one_cert(bank_of, kind):
+    bank = bank_of(CERTS, head(OLD, kind))
+    bank["a"].do("self.certs['a'] = [Box(Cert(name='a', revoked=True))]")
+    return bank
+
+
+@pytest.mark.parametrize("kind", ["dataclass", "pydantic"])
+def test_the_plan_names_the_fields_of_records_and_warns_of_a_renaming(bank_of, kind):
+    bank, renamed = with_one_cert(bank_of, kind), head("name: bytes; is_revoked: bool = False", kind)
+    plan = bank.plan(CERTS, renamed)
+    assert plan.changes == [
+        "Account.certs: field changed (Map[str, list[Box | None]])",
+        "  Cert.revoked: field removed",
+        "  Cert.is_revoked: field added (bool)",
+        "  Cert.name: field changed (bytes)",
+    ]
+    assert plan.may_lose_values
+    assert "Cert in Account.certs loses `revoked` and gains `is_revoked`" in plan.warnings[0]
+    assert "`upgrade_certs`" in plan.warnings[0]
+    assert bank.plan(CERTS + MIGRATION, renamed).may_lose_values
+    assert not bank.plan(CERTS + MIGRATION + " and old[0]['cert']['revoked']", renamed).may_lose_values
+    assert bank.plan(CERTS + "def upgrade(self, old): self.do('')", renamed).may_lose_values
+
+
+def test_a_renamed_field_of_the_class_gets_the_same_warning(bank_of):
+    bank = bank_of(BEFORE)
+    assert "Account loses `euros` and gains `cents`" in bank.plan(BEFORE.replace("euros", "cents")).warnings[0]
+    assert not bank.plan(AFTER).may_lose_values
+
+
+def test_a_removed_field_is_a_loss_unless_a_migration_reads_it(bank_of):
+    bank, without = bank_of(BEFORE), BEFORE.replace("euros: int = 0", "")
+    assert bank.plan(without).warnings == ["Account loses `euros`, with the stored values"]
+    assert bank.plan(without + "def upgrade(self, old): self.kept = 1").may_lose_values
+    assert not bank.plan(without + "def upgrade(self, old): self.kept = old['euros']").may_lose_values
+    assert not bank.plan(BEFORE + "more: int = 0").may_lose_values
+
+
+def test_a_misspelled_migration_is_a_loss(bank_of):
+    assert bank_of(BEFORE).plan(BEFORE + "def upgarde(self, old): self.euros *= 100").may_lose_values
+
+
+def test_a_migration_that_would_run_again_under_another_name_is_a_loss(bank_of):
+    def named(name, factor=100):
+        return f"{BEFORE}@quorate.migration('{name}')\ndef upgrade(self, old): self.euros = {factor} * old['euros']"
+
+    bank = bank_of(BEFORE)
+    bank["a"].do("")
+    bank.switch(named("cents"))
+    assert not bank.plan(named("cents") + "  # a comment").may_lose_values
+    assert 'already run as "cents"' in bank.plan(named("to cents")).warnings[0]
+    assert not bank.plan(named("mills", 10)).may_lose_values
+    bank.switch(named("mills", 10))
+    assert bank.plan(named("to cents")).may_lose_values
+
+
+def test_the_plan_names_a_member_that_an_enum_in_a_record_has_lost(bank_of):
+    def with_states(members):
+        return head("state: State").replace("import *", f"import *\nimport enum\nclass State(enum.Enum): {members}")
+
+    bank = bank_of(CERTS, with_states("OPEN = 1; DONE = 2"))
+    bank["a"].do("")
+    plan = bank.plan(CERTS, with_states("OPEN = 1; CLOSED = 2"))
+    assert (plan.changes, plan.may_lose_values) == (["State.DONE: member removed"], True)
+    assert not bank.plan(CERTS, with_states("OPEN = 1; CLOSED = 2; DONE = 2")).warnings
+
+
+def test_a_renamed_record_is_compared_with_its_predecessor(bank_of):
+    bank = bank_of(CERTS, head(OLD))
+    plan = bank.plan(CERTS.replace("Cert", "Proof"), head("name: str").replace("Cert", "Proof"))
+    assert "  Proof.revoked: field removed" in plan.changes
+
+
+def test_a_field_that_an_earlier_version_has_removed_is_not_reported_again(bank_of):
+    bank = bank_of(CERTS, head(OLD))
+    bank.switch(CERTS, head("name: str"))
+    plan = bank.plan(CERTS, head("name: str; note: str = ''"))
+    assert (plan.changes[1:], plan.warnings) == (["  Cert.note: field added (str)"], [])
+    assert bank.plan(CERTS, head(OLD)).changes[1:] == ["  Cert.revoked: field added (bool)"]
+    assert bank.plan(CERTS + "# a comment", head("name: str")).changes == []
+
+
+@pytest.mark.parametrize("kind", RECORDS)
+@pytest.mark.parametrize("fields", ["name: str", f"issuer: str; {OLD}", f"{OLD}; note: str = ''"])
+def test_the_plan_knows_which_changes_make_entries_unreadable(bank_of, kind, fields):
+    bank = with_one_cert(bank_of, kind)
+    unreadable = bank.plan(CERTS, head(fields, kind)).unreadable
+    assert not bank.plan(CERTS + MIGRATION, head(fields, kind)).unreadable
+    bank.switch(CERTS, head(fields, kind))
+    try:
+        bank["a"].show("self.certs['a']")
+    except TypeError:
+        assert "the stored values of Account.certs could not be read" in unreadable[0]
+    else:
+        assert not unreadable
+
+
+@pytest.mark.parametrize("kind", ["dataclass", "pydantic"])
+@pytest.mark.parametrize("is_native", [False, True])
+def test_results_leave_out_a_field_that_the_record_has_lost(bank_of, kind, is_native):
+    bank = with_one_cert(bank_of, kind)
+    if not is_native:
+        bank.service.execute = bank.service.go_on
+    older_client = bank["a"]
+    bank.switch(CERTS, head("name: str; is_revoked: bool = False", kind))
+    for only_reads in (False, True):
+        answer = decode_answer(bank.ask(encode_call("Account", "a", "get.json", {}), only_reads))
+        assert codec.read(answer.values[0], Scope()) == {"name": "a", "is_revoked": False}
+    with pytest.raises(TypeError, match="does not fit the class here"):
+        older_client.get()
+    bank["a"].do("self.certs['a'][0].cert.name = 'b'")
+    bank.switch(CERTS, head(OLD, kind))
+    assert bank["a"].show("self.certs['a'][0].cert.revoked") == "True"
+
+
+def test_a_version_from_before_format_6_says_how_to_get_its_rules(bank_of):
+    bank = bank_of(BEFORE)
+    bank.state_format = 5
+    assert not bank.plan(BEFORE).warnings
+    bank.state_format = 6
+    assert "if only by a comment" in bank.plan(BEFORE).warnings[0]
+    bank.switch(BEFORE + "# a comment")
+    assert not bank.plan(BEFORE + "# a comment").warnings
+    assert bank.service.active.served.hides_excluded
+
+
+def test_a_new_field_has_the_default_inside_pydantics_field(bank_of):
+    def with_fields(fields):
+        return "import pydantic\n" + head(fields).replace(
+            "@dataclass\nclass Cert", "@pydantic.dataclasses.dataclass\nclass Cert"
+        )
+
+    body = "cert: Cert | None = None\ndef put(self): self.cert = Cert('a')\ndef get(self): return self.cert.count"
+    bank = bank_of(body, with_fields("name: str"))
+    bank["a"].put()
+    assert "lack `Cert.count`" in str(
+        bank.plan(body, with_fields("name: str; count: int = pydantic.Field(gt=0)")).unreadable
+    )
+    bank.switch(body, with_fields("name: str; count: int = pydantic.Field(1, gt=0)"))
+    assert bank["a"].get() == 1
