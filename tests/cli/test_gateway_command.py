@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.address import Address
 from quorate.cli.gateway import _limits, check_exposure, follow_passwords, other_users, read_password
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
@@ -20,6 +19,7 @@ from quorate.folders.folder import ClusterFolder, create_client, create_cluster
 from quorate.redis.gateway import User
 from quorate.redis.gateway.users import DEFAULT, Users
 from quorate.services.registry import SHORT_NAMES
+from quorate.text.address import Address
 from support.deadlines import scaled
 
 

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from quorate.cli.common import output
-from quorate.wording import counted
+from quorate.text.wording import counted
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 import quorate.generals
-import quorate.wording
+import quorate.text.wording
 
-MODULES = [*sorted(Path(quorate.generals.__file__).parent.glob("*.py")), Path(quorate.wording.__file__)]
+MODULES = [*sorted(Path(quorate.generals.__file__).parent.glob("*.py")), Path(quorate.text.wording.__file__)]
 
 ALLOWED = {
     "collections",
@@ -36,7 +36,7 @@ def imports(tree: ast.AST) -> set[str]:
 @pytest.mark.parametrize("module", MODULES, ids=lambda path: path.stem)
 def test_imports(module: Path) -> None:
     for name in imports(ast.parse(module.read_text())):
-        assert name.startswith(("quorate.generals", "quorate.wording")) or name.split(".")[0] in ALLOWED, name
+        assert name.startswith(("quorate.generals", "quorate.text.wording")) or name.split(".")[0] in ALLOWED, name
 
 
 @pytest.mark.parametrize("module", MODULES, ids=lambda path: path.stem)

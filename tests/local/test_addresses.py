@@ -10,10 +10,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.local import addresses
 from quorate.local.addresses import LOOPBACK, free_ports, hold, why_not_free
+from quorate.text.address import Address
 
 
 def test_free_ports_are_distinct_and_free() -> None:

@@ -22,7 +22,7 @@ INNER_PARTS = {"settings": "config", "objects.engine": "objects", **dict.fromkey
 MAY_IMPORT: dict[str, set[str]] = {
     # The pure centre. Arrows point inward only.
     "errors": set(),
-    "address": {"errors"},
+    "text": {"errors"},
     "contract": {"messages"},
     "exit_codes": set(),
     "features": set(),
@@ -33,9 +33,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "waiters": set(),
     "lease_grace": set(),
     "core": {"config", "errors", "messages"},
-    "wording": set(),
-    "units": set(),
-    "generals": {"wording"},
+    "generals": set(),
     "native": set(),
     "service_import": set(),
     "objects": {"core", "errors", "messages", "native", "service_import"},
@@ -64,7 +62,6 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.engine": {"core", "files.protocol", "services", "store"},
     "proofs": {
         *("auth", "config", "core", "errors", "folders", "messages", "objects", "services"),
-        "wording",
     },
     "client": {
         *("auth", "config", "core", "errors", "folders", "messages", "native", "net", "objects", "proofs"),
@@ -159,17 +156,17 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.fsspec_names": set(),
     "files.fsspec_files": {"files.client", "files.paths"},
     "files.text": {"errors", "files.protocol"},
-    "files.history": {"core", "files.engine", "files.journals", "files.protocol", "files.timeline", "store", "wording"},
-    "files.timeline": {"core", "wording"},
+    "files.history": {"core", "files.engine", "files.journals", "files.protocol", "files.timeline", "store"},
+    "files.timeline": {"core"},
     "files.tools": {"files.protocol"},
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
     "backup": {
         *("auth", "client", "config", "core", "errors", "folders", "messages", "runtime", "service_import"),
-        *("objects", "proofs", "services", "storage", "store", "wording"),
+        *("objects", "proofs", "services", "storage", "store"),
     },
     "admin": {
         *("auth", "backup", "client", "config", "core", "errors", "folders", "local", "messages", "monitor", "net"),
-        *("objects", "runtime", "service_import", "services", "wording"),
+        *("objects", "runtime", "service_import", "services"),
     },
     "cli": {
         *("files.fuse", "files.paths", "files.protocol", "admin", "http"),
@@ -193,7 +190,6 @@ MAY_IMPORT: dict[str, set[str]] = {
             "runtime",
             "service_import",
             "services",
-            "wording",
         ),
     },
     "__main__": {"cli"},
@@ -207,7 +203,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
-COMMON = {"address", "contract", "exit_codes", "features", "host", "lease_grace", "units", "waiters"}
+COMMON = {"text", "contract", "exit_codes", "features", "host", "lease_grace", "waiters"}
 """Every part may import these."""
 
 LAYERS_OF_OBJECTS = [

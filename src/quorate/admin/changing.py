@@ -29,7 +29,7 @@ from quorate.folders.folder import KEY_FILE, client_folder_of, identify
 from quorate.host.own_command import own_name
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 
 class Change:

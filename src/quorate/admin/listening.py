@@ -8,7 +8,6 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple
 
-from quorate.address import Address
 from quorate.admin.start_plan import LocalReplicas, Obstacle
 from quorate.config import Member
 from quorate.errors import ConfigurationError
@@ -16,6 +15,7 @@ from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, load_configurati
 from quorate.host.own_command import own_name
 from quorate.local.addresses import why_not_free
 from quorate.services.registry import Gateway
+from quorate.text.address import Address
 
 
 class Listener(NamedTuple):

@@ -15,7 +15,6 @@ from typing import Final
 
 import msgspec
 
-from quorate.address import Address
 from quorate.admin import newcomers
 from quorate.admin.changing import Change
 from quorate.admin.refusals import another_change
@@ -31,7 +30,8 @@ from quorate.messages.access import NAME_RULE
 from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.runtime.lifetime import is_running
-from quorate.units import parse_duration, parse_integer, parse_size
+from quorate.text.address import Address
+from quorate.text.units import parse_duration, parse_integer, parse_size
 
 RESERVED_NAMES: Final = (CLIENT_FOLDER, APPLICATION_FOLDER, AUTHORITY_FOLDER)
 """Folder names that a replica may not take."""

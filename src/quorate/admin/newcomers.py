@@ -9,7 +9,6 @@ from contextlib import contextmanager, suppress
 from itertools import count
 from pathlib import Path
 
-from quorate.address import Address
 from quorate.admin.certificates import certifier
 from quorate.admin.monitors import copy_monitors
 from quorate.auth.keyfile import PassphraseSource, is_encrypted
@@ -28,6 +27,7 @@ from quorate.folders.folder import (
 from quorate.folders.member_folders import NO_KEY, create_member, destroy_key
 from quorate.local.addresses import free_ports, is_elsewhere, names_no_machine, why_not_free
 from quorate.runtime.lifetime import is_running
+from quorate.text.address import Address
 
 
 def make_newcomers(

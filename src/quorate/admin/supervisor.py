@@ -15,7 +15,6 @@ from pathlib import Path
 from textwrap import indent
 from typing import Any, Final, Protocol
 
-from quorate.address import Address
 from quorate.admin.call_watch import DivergenceWatch, newly_stuck
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.crashed_calls import CrashedCalls
@@ -50,7 +49,8 @@ from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.lifetime import environment_for, is_running
 from quorate.services.loading import source_of
 from quorate.services.registry import describe, has_classes
-from quorate.wording import printable
+from quorate.text.address import Address
+from quorate.text.wording import printable
 
 PROGRESS_SECONDS: Final = 10.0
 """Interval between progress messages during startup."""

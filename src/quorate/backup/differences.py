@@ -10,7 +10,7 @@ from quorate.core.replay import decode_ring
 from quorate.messages.protocol import Request
 from quorate.runtime.divergence.reports import TICK, title_of
 from quorate.services.registry import has_classes
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 _CALLS_MAX: Final = 5
 _BATCHES_MAX: Final = 10

@@ -73,7 +73,7 @@ from quorate.folders.folder import AUTHORITY_FOLDER
 from quorate.host.writing import put_in_place
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.messages.protocol import REPLICAS_MAX
-from quorate.wording import counted
+from quorate.text.wording import counted
 
 _ONLY_STABLE: Final = (
     "what was acknowledged after this checkpoint is missing; to have it too, stop the replicas and back up their "

@@ -49,7 +49,7 @@ from quorate.monitor.health import Health, assess
 from quorate.monitor.survey import survey
 from quorate.monitor.suspects import Gathered, gather
 from quorate.runtime.health.monitors import LEFT_OUT, without_data
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 _VERDICTS: Final = {0: "Nothing to do.", ExitCode.FAILED: "Act now.", ExitCode.ACT_SOON: "Act soon."}
 _POLL_SECONDS: Final = 0.01

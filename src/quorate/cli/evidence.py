@@ -26,7 +26,7 @@ from quorate.proofs.evidence import INNOCENT_CAUSES, KIND, REMEDY, Evidence
 from quorate.proofs.evidence import verify as verify_evidence
 from quorate.proofs.files import read_file, write_file
 from quorate.runtime.health.agreement import name_replicas
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 
 @click.group()

@@ -41,7 +41,7 @@ from quorate.files.paths.local import Local, names_descriptor
 from quorate.files.paths.remote import Remote, Volume
 from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.operations import DEFAULT_VOLUME
-from quorate.wording import counted, printable
+from quorate.text.wording import counted, printable
 
 _TYPES: Final = {S_IFREG: "file", S_IFDIR: "directory", S_IFLNK: "link"}
 _ID_MAX: Final = 2**32 - 1

@@ -17,7 +17,6 @@ from typing import Final, NamedTuple, cast
 import click
 import uvloop
 
-from quorate.address import Address, is_loopback
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.monitors import load_requester
 from quorate.auth.files import read_text
@@ -58,6 +57,7 @@ from quorate.services.registry import (
     need_service,
     resolve,
 )
+from quorate.text.address import Address, is_loopback
 
 REDIS: Final = "redis"
 _SETTING_SECONDS: Final = 5.0

@@ -11,7 +11,6 @@ from pathlib import Path
 import click
 import uvloop
 
-from quorate.address import Address
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import ClusterCommand, directory_argument
@@ -35,6 +34,7 @@ from quorate.host.system import allow_open_files
 from quorate.local.addresses import LOOPBACK
 from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import HTTP_GATEWAY, TOKEN_FILE, has_classes
+from quorate.text.address import Address
 
 
 @click.command(cls=ClusterCommand)

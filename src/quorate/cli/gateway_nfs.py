@@ -17,7 +17,6 @@ from typing import Final, NamedTuple
 import click
 import uvloop
 
-from quorate.address import Address
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.directory import (
@@ -48,6 +47,7 @@ from quorate.local.addresses import LOOPBACK
 from quorate.monitor.service_manager import notify
 from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import FILES, need_service
+from quorate.text.address import Address
 
 _OPERATION_BYTES_MIN: Final = 2 * UNIT_BYTES
 """Minimum operation size for NFS: it fits the smallest advertised write and the longest symbolic link."""

@@ -38,7 +38,7 @@ from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.exit_codes import ExitCode
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 _TEXT_MAX: Final = 300
 """Maximum length of an operation or a result, except in JSON."""

@@ -9,7 +9,6 @@ from typing import Literal
 import click
 from click.core import ParameterSource
 
-from quorate.address import PORT_MAX, Address
 from quorate.admin.renewal import renew as renew_cluster
 from quorate.admin.renewal import renew_certificates as renew_cluster_certificates
 from quorate.admin.standing import describe_group
@@ -27,6 +26,7 @@ from quorate.folders.hosts import is_host
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.services.loading import load_service, service_named
 from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
+from quorate.text.address import PORT_MAX, Address
 
 
 @click.command(cls=ClusterCommand)

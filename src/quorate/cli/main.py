@@ -20,7 +20,7 @@ from quorate.errors import AwaitsApproval, ConfigurationError, QuorateError
 from quorate.exit_codes import ExitCode
 from quorate.host import system
 from quorate.local.parent import end_with_parent
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 _UNWRITABLE: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF})
 """Errors after which an open file, such as standard output, accepts nothing more. Click handles a closed pipe

@@ -8,7 +8,6 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate.address import Address
 from quorate.admin.certificates import certifier
 from quorate.admin.connecting import connect
 from quorate.admin.members import change_members, check_name, move_member
@@ -37,7 +36,8 @@ from quorate.folders.folder import (
 from quorate.folders.member_folders import NO_KEY, create_member
 from quorate.host.own_command import own_name
 from quorate.messages.protocol import REPLICAS_MAX
-from quorate.wording import printable
+from quorate.text.address import Address
+from quorate.text.wording import printable
 
 _files = click.argument("files", nargs=-1, type=click.Path(path_type=Path))
 

@@ -33,7 +33,7 @@ from quorate.objects.values.scopes import Scope
 from quorate.objects.wire.calls import JSON_SUFFIX, RaisedWithFrames, Returned, decode_answer
 from quorate.objects.wire.tracebacks import format_frames
 from quorate.services.registry import has_classes
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 _LIMIT: Final = click.IntRange(1, PAGE_MAX)
 

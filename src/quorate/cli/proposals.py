@@ -55,7 +55,7 @@ from quorate.messages.access import (
 )
 from quorate.messages.approvals import APPROVALS_MAX, HOUR, PROPOSAL_SECONDS, AuditEntry, subject_of_membership
 from quorate.messages.members import Membership, Transition, decode_members
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 _number = click.argument("number", type=click.IntRange(1, 2**62))
 

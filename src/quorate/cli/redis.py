@@ -35,7 +35,7 @@ from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, siz
 from quorate.redis.migration.reading import Reading, read_all
 from quorate.redis.migration.server import SCHEMES, ServerPlace, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
-from quorate.wording import counted, printable
+from quorate.text.wording import counted, printable
 
 _REDIS: Final = "redis"
 _HOW_TO_SKIP: Final = "With --skip-unsupported, everything else is copied"

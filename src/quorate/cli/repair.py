@@ -32,7 +32,7 @@ from quorate.host.own_command import own_name
 from quorate.monitor.answers import Answer
 from quorate.monitor.divergence import Divergence, compare_answers, differing_batches, distinct, name_call, name_calls
 from quorate.monitor.survey import ask_all
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 _STOP: Final = "stop the cluster (Ctrl-C or SIGTERM, so that each replica saves its state)"
 _JOINT: Final = (

@@ -13,7 +13,6 @@ import click
 import uvloop
 
 from quorate import native
-from quorate.address import Address
 from quorate.cli.common.directory import FolderCommand
 from quorate.cli.common.metrics import idle_metrics, metrics_option, replica_metrics
 from quorate.cli.common.native_notice import log_if_native_is_missing
@@ -42,7 +41,8 @@ from quorate.runtime.crashes import (
 from quorate.runtime.lifetime import accept_stop_signals, begin_anew, use_common_hash_seed
 from quorate.runtime.method_output import capture_method_output
 from quorate.runtime.telemetry import LogFormat, configure_logging
-from quorate.wording import printable
+from quorate.text.address import Address
+from quorate.text.wording import printable
 
 
 @click.command(cls=FolderCommand)

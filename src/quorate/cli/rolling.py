@@ -32,7 +32,7 @@ from quorate.folders.hosts import is_host
 from quorate.monitor.health import Health, assess
 from quorate.monitor.rolling import doubt, doubt_after, next_of
 from quorate.monitor.survey import ask_all, survey
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 _FIRST_SECONDS: Final = 10.0
 """Maximum wait for the cluster to be healthy before the first restart."""

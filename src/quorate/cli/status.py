@@ -38,7 +38,7 @@ from quorate.monitor.health import Health, describe_report, suggest_disaster_rec
 from quorate.monitor.processes import holder_of
 from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
-from quorate.wording import counted, printable
+from quorate.text.wording import counted, printable
 
 _COLUMNS: Final = {
     "id": "id",

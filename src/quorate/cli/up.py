@@ -17,7 +17,6 @@ import click
 import uvloop
 from msgspec.structs import replace
 
-from quorate.address import PORT_MAX, Address, is_loopback
 from quorate.admin.listening import Listener, probe_replicas
 from quorate.admin.renewal import start_new_history
 from quorate.admin.standing import describe_group
@@ -57,7 +56,8 @@ from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings
 from quorate.runtime.lifetime import has_started, hold_folder, is_running
 from quorate.services.loading import load_service, service_named
 from quorate.services.registry import DEFAULT_SERVICE, HTTP_GATEWAY, SHORT_NAMES, Gateway, describe
-from quorate.wording import printable
+from quorate.text.address import PORT_MAX, Address, is_loopback
+from quorate.text.wording import printable
 
 DEFAULT_REPLICAS: Final = 4
 Durability = Literal["sync", "async", "memory"]

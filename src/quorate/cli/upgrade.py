@@ -24,7 +24,7 @@ from quorate.cli.common.terminal import Terminal
 from quorate.errors import ConfigurationError
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects.engine.plan import Plan
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 
 @click.command(cls=ClusterCommand)

@@ -31,7 +31,7 @@ from quorate.files.protocol import operations as op
 from quorate.files.protocol.permits import Restricted, action_of
 from quorate.files.protocol.results import Claim, LeaseHolder, Space
 from quorate.files.text import format_size, parse_number
-from quorate.wording import counted
+from quorate.text.wording import counted
 
 _NO_LIMIT: Final = "none"
 _NAME_RULE: Final = f"use up to {limits.VOLUME_NAME_BYTES_MAX} letters, digits and _.:-, with a letter or digit first"

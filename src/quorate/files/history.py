@@ -29,7 +29,7 @@ from quorate.files.protocol.limits import DEPTH_MAX
 from quorate.files.protocol.results import Attributes, Change, Entry, Named, Renamed, Result, Written
 from quorate.files.timeline import Event, Timeline
 from quorate.store import Store
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 _VOLUMES: Final = 0
 """The directory in which the index has the root of each volume."""

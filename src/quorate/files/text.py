@@ -10,7 +10,7 @@ from quorate.files.protocol import operations, results
 from quorate.files.protocol.calls import Call, decode_answer, decode_call, encode_call
 from quorate.files.protocol.errors import Errno, Refused
 from quorate.files.protocol.operations import FOUND, GetRoot
-from quorate.units import SIZE_UNITS, parse_size
+from quorate.text.units import SIZE_UNITS, parse_size
 
 _USAGE: Final = (
     "the file service takes `volumes`, `df [VOLUME [UID]]`, `volume VOLUME BYTES FILES` and "

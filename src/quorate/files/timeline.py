@@ -11,7 +11,7 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from quorate.core.ports import Context
-from quorate.wording import counted
+from quorate.text.wording import counted
 
 
 class Event(IntEnum):

@@ -6,8 +6,8 @@ import os
 from collections.abc import Sequence
 from typing import Any
 
-from quorate.address import Address, is_loopback
 from quorate.host import system
+from quorate.text.address import Address, is_loopback
 
 
 def is_own_user(peer: Sequence[Any] | None, local: Sequence[Any] | None) -> bool:

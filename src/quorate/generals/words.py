@@ -11,7 +11,7 @@ from quorate.generals.problem import Run
 from quorate.generals.search import SearchResult
 from quorate.generals.three_worlds import World
 from quorate.generals.vector import VectorRun
-from quorate.wording import counted
+from quorate.text.wording import counted
 
 
 def numbers(generals: Iterable[int]) -> str:

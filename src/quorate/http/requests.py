@@ -13,13 +13,13 @@ from urllib.parse import unquote_to_bytes
 
 from starlette.types import Scope
 
-from quorate.address import is_loopback
 from quorate.gateways.strangers import describe_refusal, is_own_user
 from quorate.http.problems import Problem
 from quorate.objects.engine.json_calls import READ_ONLY, encode_call
 from quorate.objects.engine.words import WORDS, parse_word, unique_members
 from quorate.objects.proxy.idempotency import KEEP_SECONDS_MAX, KEY_LENGTH_MAX, encode_retention, with_key
 from quorate.objects.wire.calls import JSON_SUFFIX
+from quorate.text.address import is_loopback
 
 Headers = dict[str, str]
 """A request's headers, by their names in lower case."""

@@ -13,9 +13,9 @@ from typing import Annotated, Final, TypeVar
 import msgspec
 from msgspec import Meta, Struct
 
-from quorate.address import Address
 from quorate.errors import MalformedMessage
 from quorate.messages.protocol import REPLICAS_MAX, Digest, Natural, ReplicaId, Request
+from quorate.text.address import Address
 
 MEMBER_NAME: Final = r"^([A-Za-z0-9_][A-Za-z0-9_.-]{0,62})?\Z"
 MEMBERSHIP_BYTES_MAX: Final = 32 << 10

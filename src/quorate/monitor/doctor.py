@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, Literal, NamedTuple
 
 from quorate import features
-from quorate.address import is_loopback
 from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.host.manual import MANUAL
@@ -31,6 +30,7 @@ from quorate.monitor.health import (
 from quorate.monitor.links import describe_links, says_nothing, seen_by_others
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.health.readiness import hangs
+from quorate.text.address import is_loopback
 
 Urgency = Literal["now", "soon", "note"]
 _LETTERS_MAX: Final = 600

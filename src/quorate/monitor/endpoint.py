@@ -19,9 +19,9 @@ from typing import Any, Final, Protocol
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
 from prometheus_client.metrics_core import Metric
 
-from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.monitor.pulse import Pulse
+from quorate.text.address import Address
 
 CONNECTIONS_MAX: Final = 64
 _SECONDS_TO_ASK: Final = 5.0

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, cast
 
-from quorate.address import Address
 from quorate.host import system
 from quorate.messages.reasons import Code, Reason
 from quorate.net.cipher import LinkKeys
@@ -27,6 +26,7 @@ from quorate.net.handshake import (
     Role,
 )
 from quorate.net.tls import CHANNEL
+from quorate.text.address import Address
 
 CLOSED: Final = Reason("the connection was closed during the handshake", Code.HANDSHAKE_CLOSED)
 

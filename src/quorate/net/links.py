@@ -17,7 +17,6 @@ from errno import EADDRINUSE
 from socket import gaierror
 from typing import Final
 
-from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.messages.reasons import Code, Reason
 from quorate.net.addresses import addresses_of, host_name
@@ -40,6 +39,7 @@ from quorate.net.probe import probe
 from quorate.net.switchboard import Switchboard, switchboard_if_compiled
 from quorate.net.tls import Credentials
 from quorate.net.watchdog import CHECKS, SILENT, Watchdog
+from quorate.text.address import Address
 
 __all__ = [
     "CLOSED_HERE",

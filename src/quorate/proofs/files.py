@@ -15,7 +15,7 @@ from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, InvalidProof, MalformedMessage
 from quorate.host.writing import replace_file
 from quorate.messages.members import CHAIN_BYTES_MAX
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 VERSION: Final = 1
 FILE_BYTES_MAX: Final = 128 << 20

@@ -33,7 +33,7 @@ from quorate.objects.wire.calls import (
     decode_calls,
 )
 from quorate.services.registry import describe, has_classes
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 _CHARACTERS_PER_BYTE: Final = 16
 _EXTRA_CHARACTERS: Final = 1 << 20

@@ -11,9 +11,9 @@ from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
-from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.messages.tree import Path
+from quorate.text.address import Address
 
 if TYPE_CHECKING:
     from random import Random

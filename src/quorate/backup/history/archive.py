@@ -18,7 +18,7 @@ from quorate.backup.rotation import FULL, files_in
 from quorate.backup.verification import Anchor, OtherCluster, anchor_at, anchor_of
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.objects.code.archive import file_name
-from quorate.wording import counted
+from quorate.text.wording import counted
 
 Report = Callable[[float, str], None]
 """Shows progress: the share that is done, and of what."""

@@ -18,7 +18,7 @@ from quorate.cli.common.output import iso_time, print_json, say
 from quorate.cli.common.reading_bar import reading_bar
 from quorate.cli.common.terminal import Terminal
 from quorate.errors import BackupRefused, ConfigurationError
-from quorate.units import parse_timestamp
+from quorate.text.units import parse_timestamp
 
 COLLECT: Final = "`quorate backup --incremental` adds the latest batches"
 Moment = Position | int

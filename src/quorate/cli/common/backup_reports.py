@@ -16,7 +16,7 @@ from quorate.backup.verification import Anchor, Summary
 from quorate.cli.common.other_results import differences_as_json
 from quorate.cli.common.output import iso_time, print_json, say
 from quorate.core.quorum import quorums_of
-from quorate.wording import counted
+from quorate.text.wording import counted
 
 _KILOBYTE: Final = 1000
 

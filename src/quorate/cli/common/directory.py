@@ -13,7 +13,7 @@ import click
 
 from quorate.folders.folder import CLUSTER_FILE
 from quorate.folders.ownership import keeping_owner
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 VARIABLE: Final = "QUORATE_DIR"
 DEFAULT: Final = "quorate-data"

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.net.waiting import wait_for_address, why_unavailable
+from quorate.text.address import Address
 
 if TYPE_CHECKING:
     from quorate.cli.common.gateway_tls import GatewayCertificate

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 import click
 
 from quorate.host.writing import is_stream
-from quorate.units import parse_duration
+from quorate.text.units import parse_duration
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 COMMAND_LINE: Final = "quorate.command_line"

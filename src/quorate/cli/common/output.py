@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final, Literal
 
 import click
 
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 if TYPE_CHECKING:
     from rich.console import Console

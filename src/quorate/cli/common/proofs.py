@@ -15,7 +15,7 @@ from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, NoReceipt
 from quorate.exit_codes import ExitCode
 from quorate.proofs.trust import Anchor, anchor_of
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 

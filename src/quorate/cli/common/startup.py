@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from quorate.address import Address
 from quorate.cli.common.options import Seconds
 from quorate.errors import ClusterUnreachable, ConfigurationError, QuorateError
 from quorate.net.waiting import LOG_SECONDS, wait_for_address
+from quorate.text.address import Address
 
 if TYPE_CHECKING:
     from quorate.client.aio import AsyncClient

@@ -15,7 +15,7 @@ from quorate.admin.ui import UI, NotConfirmed
 from quorate.cli.common.options import COMMAND_LINE
 from quorate.cli.common.passphrase import ask_passphrase
 from quorate.host.own_command import own_name
-from quorate.wording import printable
+from quorate.text.wording import printable
 
 
 def has_terminal() -> bool:

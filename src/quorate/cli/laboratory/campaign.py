@@ -33,7 +33,7 @@ from quorate.lab.campaign.summary import Failure, Summary, Tally
 from quorate.lab.sim.explore import names_in
 from quorate.lab.sim.profiles import MIXED, PROFILES
 from quorate.lab.sim.rules import RULES, RULES_HELP, RulesName
-from quorate.wording import counted
+from quorate.text.wording import counted
 
 STRATEGIES: Final = {
     **dict.fromkeys(REPLICA_STRATEGIES, "replica"),

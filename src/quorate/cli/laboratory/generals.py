@@ -65,7 +65,7 @@ from quorate.generals.words import (
     views_line,
 )
 from quorate.host.writing import put_in_place
-from quorate.wording import counted
+from quorate.text.wording import counted
 
 Decorator = Callable[[Any], Any]
 

@@ -31,7 +31,7 @@ from quorate.lab.sim.trace import Tracer
 from quorate.lab.sim.world import Outcome
 from quorate.services.loading import service_named
 from quorate.services.registry import SHORT_NAMES
-from quorate.wording import counted
+from quorate.text.wording import counted
 
 strategies_option: Final = click.option(
     "--strategies",

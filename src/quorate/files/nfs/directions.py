@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from typing import Final, NamedTuple
 
-from quorate.address import Address
+from quorate.text.address import Address
 
 _ALL_ADDRESSES: Final = {"0.0.0.0": "127.0.0.1", "::": "::1"}
 _OPTIONS: Final = "hard,actimeo=1,nosuid,nodev"

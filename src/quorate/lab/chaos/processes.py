@@ -18,7 +18,6 @@ from typing import Final, cast
 from msgspec.structs import replace
 
 from quorate import native
-from quorate.address import Address
 from quorate.admin.members import change_members, change_settings
 from quorate.admin.watching import Options
 from quorate.client.aio import AsyncClient
@@ -49,6 +48,7 @@ from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.runtime.disk.durability import storage_of
 from quorate.services.registry import describe, gateway_name
+from quorate.text.address import Address
 
 NAMESPACE_PORT: Final = 7000
 _GATEWAY_SECONDS: Final = 30.0

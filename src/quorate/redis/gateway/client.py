@@ -9,7 +9,6 @@ from contextlib import suppress
 from time import perf_counter
 from typing import Final, Protocol, cast
 
-from quorate.address import Address
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.gateways.ports import Invoker, bulk_of, has_long_links, is_throttled
 from quorate.gateways.strangers import is_own_user
@@ -35,6 +34,7 @@ from quorate.redis.gateway.script_weight import script_weight
 from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.users import User
 from quorate.redis.gateway.waiting_room import WaitingRoom
+from quorate.text.address import Address
 
 HALF_CLOSED_SECONDS: Final = 0.2
 """How long a half-closed client may wait for a pop before it is treated as disconnected.

@@ -10,7 +10,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.gateways.ports import Invoker
 from quorate.gateways.traffic import Traffic
@@ -31,6 +30,7 @@ from quorate.redis.gateway.tracking import Tracker
 from quorate.redis.gateway.tracking_feed import TrackingFeed
 from quorate.redis.gateway.users import DEFAULT, User, Users
 from quorate.redis.gateway.waiting_room import WaitingRoom
+from quorate.text.address import Address
 
 _BACKLOG: Final = 511
 _HANDSHAKE_SECONDS: Final = 10.0

@@ -12,10 +12,10 @@ from urllib.parse import unquote, urlsplit
 
 import hiredis
 
-from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.migration.place import Command, MovingFailed
+from quorate.text.address import Address
 
 SCHEMES: Final = ("redis://", "rediss://", "unix://")
 PASSWORD_VARIABLE: Final = "REDISCLI_AUTH"

@@ -1,0 +1,1 @@
+"""Addresses, sizes, durations and counts, as people type and read them."""
