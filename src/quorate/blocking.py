@@ -26,6 +26,7 @@ from quorate.client.local_queue import local_queue
 from quorate.client.steps import Admission, BestEffort, Steps, Wait, clock_of, monotonic, run_steps, run_steps_later
 from quorate.client.timeouts import INVOKE_SECONDS, Default, checked, seconds_left, timeout
 from quorate.errors import LeaseLost, RequestFailed, WatchTimeout
+from quorate.locks.waiters import LEAVE_SECONDS, RENEWAL_SECONDS
 from quorate.objects.coordination.lock_queues import TICKET_BITS, Queued
 from quorate.objects.declaration.methods import CLIENT_PARAMETER
 from quorate.objects.proxy.opened import (
@@ -38,7 +39,6 @@ from quorate.objects.proxy.opened import (
     give_back_call,
     wait_call,
 )
-from quorate.waiters import LEAVE_SECONDS, RENEWAL_SECONDS
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 _Undo = Callable[[Any, Any], Steps[None]]

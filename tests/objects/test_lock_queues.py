@@ -7,8 +7,8 @@ from datetime import timedelta
 import pytest
 
 import quorate
-from quorate import waiters
 from quorate.client.local_queue import local_queue
+from quorate.locks import waiters
 from quorate.objects.proxy.opened import WithTicket, wait_call
 from quorate.testing import LocalCluster
 from support.objects.old_client import fall_back_to_untyped

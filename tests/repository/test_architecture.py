@@ -30,8 +30,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "messages": {"errors"},
     "settings": {"errors", "messages"},
     "config": {"errors", "messages", "settings"},
-    "waiters": set(),
-    "lease_grace": set(),
+    "locks": set(),
     "core": {"config", "errors", "messages"},
     "generals": set(),
     "native": set(),
@@ -203,7 +202,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
-COMMON = {"text", "contract", "exit_codes", "features", "host", "lease_grace", "waiters"}
+COMMON = {"text", "contract", "exit_codes", "features", "host", "locks"}
 """Every part may import these."""
 
 LAYERS_OF_OBJECTS = [
@@ -277,7 +276,7 @@ BANNED_IN_RULES = {
     *("asyncio", "datetime", "logging", "os", "random", "secrets", "select", "signal", "socket", "subprocess", "sys"),
     *("threading", "time", "uuid", "uvloop", "concurrent", "multiprocessing", "pathlib"),
 }
-RULES = ["core", "messages", "files.engine", "files.protocol", "waiters"]
+RULES = ["core", "messages", "files.engine", "files.protocol", "locks"]
 
 LINES_MAX = 600
 """A file has one job. Where a job needs more lines than this, it is more than one."""

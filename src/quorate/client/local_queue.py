@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from typing import Final
 from weakref import WeakValueDictionary
 
-from quorate.waiters import PLACES_PER_CLIENT
+from quorate.locks.waiters import PLACES_PER_CLIENT
 
 
 class _Queue(list[Future[None]]):

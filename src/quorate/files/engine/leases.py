@@ -10,7 +10,6 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from quorate import lease_grace
 from quorate.files.engine import inodes, schedule
 from quorate.files.engine.execution import Execution
 from quorate.files.engine.inodes import CLAIMS, INODES, Claims
@@ -18,6 +17,7 @@ from quorate.files.engine.transaction import Table, Transaction, next_number
 from quorate.files.protocol import limits, operations
 from quorate.files.protocol.errors import Errno, need
 from quorate.files.protocol.results import Attributes, Done, Lease
+from quorate.locks import lease_grace
 
 _SECOND: Final = 1_000_000
 _FILES_A_SLICE: Final = 64

@@ -8,7 +8,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from quorate import waiters
 from quorate.files.engine import delegations, leases, schedule
 from quorate.files.engine.execution import Execution
 from quorate.files.engine.inodes import CLAIMS, DELEGATED_OWNER
@@ -25,6 +24,7 @@ from quorate.files.protocol.operations import (
     WaitForLock,
 )
 from quorate.files.protocol.results import Conflict, Done, HeldLock
+from quorate.locks import waiters
 
 _Queue = list[waiters.Waiter[tuple[int, HeldLock]]]
 _WAITERS: Final = Table[_Queue]("lock waiters", _Queue, [])

@@ -26,7 +26,7 @@ from quorate.files.fuse.wire import Opcode, Request
 from quorate.files.protocol.limits import FILE_BYTES_MAX
 from quorate.files.protocol.operations import LockKind, LockRange
 from quorate.files.protocol.results import HeldLock
-from quorate.waiters import LEAVE_SECONDS, RENEWAL_SECONDS
+from quorate.locks.waiters import LEAVE_SECONDS, RENEWAL_SECONDS
 
 WAITERS_MAX: Final = 4096
 """Maximum number of requests waiting for locks. This leaves capacity for the requests of the lock holders."""

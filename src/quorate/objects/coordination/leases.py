@@ -9,7 +9,8 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from quorate import features, lease_grace
+from quorate import features
+from quorate.locks import lease_grace
 from quorate.objects.coordination.lock_queues import Queued, row_of
 from quorate.objects.rows import Rows, encode
 from quorate.objects.storage import timers

@@ -10,7 +10,8 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from quorate import features, waiters
+from quorate import features
+from quorate.locks import waiters
 from quorate.objects.declaration.classes import Kind
 from quorate.objects.declaration.methods import Method
 from quorate.objects.rows import Rows, encode

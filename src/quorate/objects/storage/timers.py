@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import msgspec
 
-from quorate import lease_grace
+from quorate.locks import lease_grace
 from quorate.objects.declaration.methods import Method
 from quorate.objects.rows import ChangedRows, Rows, encode, next_number
 from quorate.objects.storage.stored import StoredClass
