@@ -34,8 +34,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "core": {"config", "errors", "messages"},
     "generals": set(),
     "native": set(),
-    "service_import": set(),
-    "objects": {"core", "errors", "messages", "native", "service_import"},
+    "objects": {"core", "errors", "messages", "native"},
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
     "auth": {"config", "core", "errors", "messages", "native"},
     "folders": {"auth", "config", "errors", "messages"},
@@ -48,7 +47,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "services.table": {"core", "messages", "state"},
     "objects.engine": {"config", "core", "errors", "messages", "native", "objects", "state", *SERVICE_BASES},
     "services": {
-        *("config", "core", "errors", "messages", "native", "objects", "service_import"),
+        *("config", "core", "errors", "messages", "native", "objects"),
         *("state", "store"),
     },
     # Each service has a package. Its engine runs in the replicas.
@@ -64,7 +63,6 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "client": {
         *("auth", "config", "core", "errors", "folders", "messages", "native", "net", "objects", "proofs"),
-        "service_import",
     },
     "runtime": {
         *("auth", "compiled_replica", "config", "core", "errors", "folders", "messages", "native", "net", "services"),
@@ -122,7 +120,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "lab.chaos": {
         *("client", "config", "core", "errors", "folders", "lab.attack", "lab.sim", "local", "objects", "runtime"),
-        *("admin", "batteries", "lab.relay", "messages", "native", "service_import", "services", "storage", "store"),
+        *("admin", "batteries", "lab.relay", "messages", "native", "services", "storage", "store"),
     },
     # Outermost: nothing but the command line imports them.
     "gateways": set(),
@@ -160,12 +158,12 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.tools": {"files.protocol"},
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
     "backup": {
-        *("auth", "client", "config", "core", "errors", "folders", "messages", "runtime", "service_import"),
+        *("auth", "client", "config", "core", "errors", "folders", "messages", "runtime"),
         *("objects", "proofs", "services", "storage", "store"),
     },
     "admin": {
         *("auth", "backup", "client", "config", "core", "errors", "folders", "local", "messages", "monitor", "net"),
-        *("objects", "runtime", "service_import", "services"),
+        *("objects", "runtime", "services"),
     },
     "cli": {
         *("files.fuse", "files.paths", "files.protocol", "admin", "http"),
@@ -187,7 +185,6 @@ MAY_IMPORT: dict[str, set[str]] = {
             "redis.gateway",
             "redis.migration",
             "runtime",
-            "service_import",
             "services",
         ),
     },

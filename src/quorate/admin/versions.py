@@ -15,6 +15,7 @@ from quorate.backup.classes import has_versions, module_of
 from quorate.client.aio import AsyncClient
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
+from quorate.host.service_import import search_current_folder
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all_uncached
 from quorate.objects.code.archive import Archive, version_of
@@ -27,7 +28,6 @@ from quorate.objects.engine.plan import Plan, plan_upgrade
 from quorate.objects.proxy.opened import call_of_service, results_of, written
 from quorate.objects.schema.migrations import read_catalogue
 from quorate.objects.wire.calls import Returned, decode_answer, encode_plain
-from quorate.service_import import search_current_folder
 from quorate.services.loading import source_of, try_version
 
 

@@ -16,6 +16,7 @@ from quorate.core.log import OpenBatch
 from quorate.core.ports import Context
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, NotReady
+from quorate.host.service_import import search_current_folder
 from quorate.host.writing import replace_file
 from quorate.messages.access import decode_rows
 from quorate.messages.tree import Path
@@ -37,7 +38,6 @@ from quorate.objects.engine.active_version import VERSION_KEY
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.schema.migrations import CATALOGUE
 from quorate.objects.wire.calls import Call, Raised, decode_answer, encode_plain
-from quorate.service_import import search_current_folder
 from quorate.services.loading import has_versions as has_versions
 from quorate.services.loading import source_of
 from quorate.services.upgrades import versions_named_in

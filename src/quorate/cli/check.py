@@ -19,6 +19,7 @@ from quorate.admin.versions import path_of
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError
+from quorate.host.service_import import import_service
 from quorate.objects.code.sources import files_of, imported_by_name, path_below_root, root_of, syntax_errors
 from quorate.objects.declaration.classes import kinds_in, namesakes_in
 from quorate.objects.determinism.outline import module_in
@@ -30,7 +31,6 @@ from quorate.objects.values import codec
 from quorate.objects.values.display import as_text
 from quorate.objects.values.scopes import Scope
 from quorate.objects.wire.calls import decode_calls
-from quorate.service_import import import_service
 from quorate.services.conformance import Finding as Difference
 from quorate.services.conformance import check as run_twice
 from quorate.services.conformance.dry_run import dry_run

@@ -50,6 +50,7 @@ from quorate.folders.folder import (
 )
 from quorate.folders.member_folders import enter
 from quorate.host.own_command import own_name
+from quorate.host.service_import import search_current_folder
 from quorate.host.writing import is_stream
 from quorate.messages.approvals import APPROVALS_MAX, majority_of
 from quorate.net.handshake import Identity
@@ -57,7 +58,6 @@ from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
 from quorate.runtime.disk.replay_conditions import refuse_other_classes
 from quorate.runtime.lifetime import has_started, hold_folder
-from quorate.service_import import search_current_folder
 from quorate.services.loading import has_versions, service_named, try_version
 from quorate.services.registry import DEFAULT_SERVICE
 

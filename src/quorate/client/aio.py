@@ -45,6 +45,7 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, ClusterReplaced, MalformedMessage, RequestRefused, RequestTimeout
 from quorate.errors import ClusterUnreachable as ClusterUnreachable
 from quorate.folders.folder import client_folder_of, is_behind, load_client
+from quorate.host.service_import import connecting
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import SEPARATE_BYTES, BackupPieces, Inspection, Reply
 from quorate.messages.reads import ADVICE_NONCE, ReadReply
@@ -54,7 +55,6 @@ from quorate.net.links import LinkLimits
 from quorate.net.switchboard import FRAMES_MAX
 from quorate.net.tls import Credentials, credentials_of
 from quorate.proofs.receipt import Receipt
-from quorate.service_import import connecting
 
 if TYPE_CHECKING:
     # `quorate.objects` is large, and gateways and most commands never use it. The methods that do import it.

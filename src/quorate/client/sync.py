@@ -23,11 +23,11 @@ from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, seconds_to_send
 from quorate.client.waiting import CLOSED, ClientLimits, Operation, bytes_of
 from quorate.client.watches import Watch
 from quorate.errors import RequestFailed
+from quorate.host.service_import import connecting
 from quorate.host.thread_bridge import real_reentrant_lock, refuse_at_exit
 from quorate.objects.declaration.builtin_methods import NAMES
 from quorate.objects.proxy.opened import Pending, call_of_all, deletion, open_object, perform
 from quorate.proofs.receipt import Receipt
-from quorate.service_import import connecting
 
 _Class = TypeVar("_Class")
 _Result = TypeVar("_Result")

@@ -17,6 +17,7 @@ from typing import Final, cast
 from quorate.config import Settings
 from quorate.core.ports import Service
 from quorate.errors import ConfigurationError, NotReady
+from quorate.host.service_import import import_service, search_current_folder
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects.code.archive import Archive
 from quorate.objects.code.sources import files_of, imported_by_name, syntax_errors
@@ -24,7 +25,6 @@ from quorate.objects.code.versions import Versions, fallback_versions
 from quorate.objects.declaration.classes import Kind, kinds_in
 from quorate.objects.engine.service import ObjectsService, service_of
 from quorate.objects.schema.migrations import Catalogue, updated
-from quorate.service_import import import_service, search_current_folder
 from quorate.services.registry import BUILT_IN, SHORT_NAMES, describe
 
 _KNOWN: Final = (

@@ -8,9 +8,9 @@ from codecs import BOM_UTF8
 from pathlib import Path
 from typing import Final
 
+from quorate.host.service_import import search_current_folder
 from quorate.lab.chaos import endless_calls
 from quorate.objects.code.sources import files_of, path_below_root, root_of
-from quorate.service_import import search_current_folder
 from quorate.services.loading import source_of
 
 _MARKER: Final = re.compile(rb"^([ \t]+)(?=# chaos: add fields)", re.MULTILINE)

@@ -21,10 +21,10 @@ from pathlib import Path
 from types import CodeType, ModuleType
 from typing import ClassVar, Final, Literal
 
+from quorate.host.service_import import import_service
 from quorate.objects.code.kept_files import KeptFiles, file_of
 from quorate.objects.determinism.arithmetic import Arithmetic
 from quorate.objects.determinism.environment import environment
-from quorate.service_import import import_service
 
 _LOADERS: Final = (
     (machinery.ExtensionFileLoader, machinery.EXTENSION_SUFFIXES),
