@@ -21,7 +21,6 @@ from typing import Final, NamedTuple
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.client.pacing import Pacing
 from quorate.client.session import Completed, SendRequest, Session
-from quorate.compiled_replica import replica_for
 from quorate.config import ClientEntry, ClusterConfiguration, Member, new_settings
 from quorate.core.effects import Broadcast, Effect, Send, SendReply
 from quorate.core.quorum import quorums_of
@@ -31,6 +30,7 @@ from quorate.lab.adversary.registry import REPLICA_STRATEGIES, make_traitor
 from quorate.lab.adversary.traitor import Conspiracy, Process, Tools
 from quorate.lab.sim.cluster import key_pair
 from quorate.messages.protocol import NewView, Reply
+from quorate.native.replica import replica_for
 from quorate.services.counter import CounterService
 
 GOAL: Final = 0.6

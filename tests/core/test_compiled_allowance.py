@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.compiled_replica import replica_for
 from quorate.messages.protocol import Decided, Prepare, Request
+from quorate.native.replica import replica_for
 from support.core.group import Group
 from support.needs import needs_native
 

@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 
-from quorate.compiled_replica import replica_for
 from quorate.core import retransmission, scrub
+from quorate.native.replica import replica_for
 from support.core.group import Group
 from support.needs import needs_native
 

@@ -14,8 +14,8 @@ def test_both_let_a_service_nest_its_calls_equally_deep(calls_in_progress: int) 
     """Otherwise an operation could fail at one replica and succeed at another."""
     from quorate_native import NormalCase
 
-    from quorate.compiled_replica import _depth_under, nesting
     from quorate.core import execution
+    from quorate.native.replica import _depth_under, nesting
 
     if calls_in_progress:
         test_both_let_a_service_nest_its_calls_equally_deep(calls_in_progress - 1)

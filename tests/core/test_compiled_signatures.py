@@ -38,7 +38,7 @@ BUSY, VERIFIED_MAX, PRECOMPUTED_MAX = 16, 4096, 128
 
 def replica_with(*clients: bytes) -> Replica:
     """A replica that these clients may use."""
-    from quorate.compiled_replica import replica_for
+    from quorate.native.replica import replica_for
 
     configuration = configuration_of(4)
     entries = tuple(ClientEntry(f"odd-{place}", key.hex()) for place, key in enumerate(clients))

@@ -10,7 +10,6 @@ import pytest
 from msgspec import inspect
 from msgspec.structs import replace
 
-from quorate.compiled_replica import SETTING_MAX, can_be_compiled
 from quorate.config import Settings
 from quorate.core.log import open_batch
 from quorate.core.replica import DISPATCH, Replica
@@ -18,6 +17,7 @@ from quorate.core.state import Mode
 from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import Batch, FetchBackup, FetchLog, PrePrepare
+from quorate.native.replica import SETTING_MAX, can_be_compiled
 from quorate.services.counter import CounterService
 from support.core.compiled import BOTH_RULES, compiled_rules
 from support.core.group import Group, configuration_of, total_of

@@ -6,7 +6,6 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.auth.authenticator import ClientAuthenticator
-from quorate.compiled_replica import replica_for
 from quorate.config import Settings
 from quorate.core.access import AccessTable
 from quorate.core.effects import Trace
@@ -15,6 +14,7 @@ from quorate.core.tables import ReplicatedTables
 from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.access import Grant
 from quorate.messages.protocol import REQUESTS_MAX, Outcome, Reply, Request
+from quorate.native.replica import replica_for
 from quorate.services.counter import CounterService
 from support.core import group as groups
 from support.core.group import Group, configuration_of, key_pair, total_of

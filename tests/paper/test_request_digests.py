@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from quorate.auth.authenticator import VERIFIED_MAX, ClientAuthenticator, ReplicaAuthenticator
 from quorate.auth.keys import PublicKey
-from quorate.compiled_replica import CompiledReplica
 from quorate.config import Settings
 from quorate.core.replica import Replica
 from quorate.errors import AuthenticationFailed
@@ -19,6 +18,7 @@ from quorate.messages.access import RaiseStateFormat, encode_access
 from quorate.messages.codec import Envelope, decode_envelope, encode, encode_batch, encode_envelope
 from quorate.messages.protocol import Batch, Commit, Prepare, PrePrepare, Request
 from quorate.messages.reads import Read
+from quorate.native.replica import CompiledReplica
 from support.core import group as groups
 from support.core.compiled import BOTH_RULES
 from support.core.group import Group, configuration_of, key_pair, total_of

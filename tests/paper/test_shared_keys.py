@@ -5,7 +5,6 @@ from random import Random
 import pytest
 
 from quorate.client.votes import Votes
-from quorate.compiled_replica import replica_for
 from quorate.config import Settings
 from quorate.core.access import AccessTable
 from quorate.core.quorum import quorums_of
@@ -14,6 +13,7 @@ from quorate.core.sessions import IDLE_MAX
 from quorate.core.tables import CLIENT_BYTES_MAX, ReplicatedTables, encode_snapshot
 from quorate.messages.access import Grant
 from quorate.messages.protocol import Outcome, Reply, Request
+from quorate.native.replica import replica_for
 from quorate.services.counter import CounterService
 from support.core.group import Group
 

@@ -16,7 +16,12 @@ SOURCE = Path(__file__).parents[2] / "src" / "quorate"
 FILES = sorted(SOURCE.rglob("*.py"))
 
 SERVICE_BASES = ("services.registry", "services.table")
-INNER_PARTS = {"settings": "config", "objects.engine": "objects", **dict.fromkeys(SERVICE_BASES, "services")}
+INNER_PARTS = {
+    "native.replica": "native.replica",
+    "settings": "config",
+    "objects.engine": "objects",
+    **dict.fromkeys(SERVICE_BASES, "services"),
+}
 """Modules with rules of their own, and the part with which others may import them."""
 
 MAY_IMPORT: dict[str, set[str]] = {
@@ -65,10 +70,10 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("auth", "config", "core", "errors", "folders", "messages", "native", "net", "objects", "proofs"),
     },
     "runtime": {
-        *("auth", "compiled_replica", "config", "core", "errors", "folders", "messages", "native", "net", "services"),
+        *("auth", "native.replica", "config", "core", "errors", "folders", "messages", "native", "net", "services"),
         *("objects", "proofs", "storage", "store"),
     },
-    "compiled_replica": {"config", "core", "messages", "native"},
+    "native.replica": {"config", "core", "messages", "native"},
     "local": {"errors"},
     "monitor": {
         "auth",
@@ -90,7 +95,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "lab.relay": {"config", "folders", "lab.sites", "local"},
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
     "lab.sim": {
-        *("auth", "client", "compiled_replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
+        *("auth", "client", "native.replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
         *("backup", "lab.sites", "net", "proofs", "services", "state", "storage", "store"),
     },
     "lab.run_file": {"core", "errors", "lab.sim", "messages"},
@@ -262,7 +267,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
         *("effects", "meter", "replay", "replica", "reserve", "sessions", "tables"),
         *("context", "guard", "stuck"),  # an interrupt comes in the middle of a turn, so it cannot go through `Replica`
     },
-    "compiled_replica": {
+    "native.replica": {
         *CORE_PORTS,
         *("attestation", "context", "effects", "execution", "log", "replica", "report", "tables"),
     },

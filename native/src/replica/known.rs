@@ -194,7 +194,7 @@ pub struct Settings {
     pub replica_keys: Vec<Digest>,
 }
 
-/// The keys of a replica, as `compiled_replica.Keyring` says.
+/// The keys of a replica, as `native.replica.Keyring` says.
 pub struct Keyring {
     from_replicas: Py<PyList>,
     to_replicas: Py<PyList>,

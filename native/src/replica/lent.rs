@@ -1,7 +1,7 @@
 //! The message log. The compiled rules keep its contents until somebody in Python looks at them.
 //!
 //! Most of the log is of no use to Python: slots are made, filled and forgotten. So while its contents are lent, the
-//! attributes of `log.MessageLog` that hold them are not there. `compiled_replica.LentLog` asks for them when they are
+//! attributes of `log.MessageLog` that hold them are not there. `native.replica.LentLog` asks for them when they are
 //! missed.
 
 use std::collections::VecDeque;

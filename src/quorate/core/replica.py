@@ -154,7 +154,7 @@ class Replica:
     def take(self, frame: bytes, peer: int | None, key: bytes, now: int, wall: int) -> bool:
         """Try to authenticate and handle a raw frame from replica *peer*, or client *key*, on the fast path.
 
-        Return whether it was handled. Only `quorate.compiled_replica` has a fast path.
+        Return whether it was handled. Only `quorate.native.replica` has a fast path.
         """
         return False
 

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 from quorate import features
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
-from quorate.compiled_replica import CompiledReplica, replica_for
 from quorate.contract.call_log import CallLog
 from quorate.core.effects import Restart
 from quorate.core.quorum import quorums_of
@@ -26,6 +25,7 @@ from quorate.messages.members import Member, Membership, decode_members
 from quorate.messages.reads import ADVICE_NONCE, ReadReply
 from quorate.messages.records import RecoveryRecord
 from quorate.messages.report import Disk, Heard
+from quorate.native.replica import CompiledReplica, replica_for
 from quorate.net.alarm import microseconds_now
 from quorate.net.connection import OUTDATED
 from quorate.net.handshake import HALF_BYTES, NO_HALF, Identity, names_halves

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Final, Protocol
 import msgspec
 
 from quorate import native
-from quorate.compiled_replica import CompiledReplica
 from quorate.core.effects import Effect, Persist, Trace, begins_with_proposal
 from quorate.messages.records import Record
+from quorate.native.replica import CompiledReplica
 from quorate.net.switchboard import Switchboard
 from quorate.runtime.awake_clock import AwakeClock
 from quorate.runtime.disk.compiled_writer import CompiledDiskWriter

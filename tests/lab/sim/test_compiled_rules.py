@@ -9,7 +9,6 @@ from click.testing import CliRunner
 
 from quorate import native
 from quorate.cli.laboratory.sim import sim
-from quorate.compiled_replica import CompiledReplica
 from quorate.core import normal_case
 from quorate.core.context import Core
 from quorate.errors import ConfigurationError
@@ -19,6 +18,7 @@ from quorate.lab.sim.plan import encode_plan
 from quorate.lab.sim.rules import RulesName
 from quorate.lab.sim.world import World
 from quorate.lab.twins.explore import run_scenario, sample
+from quorate.native.replica import CompiledReplica
 from specification.conformance import Verdict, checked_seed
 from support.needs import needs_native
 

@@ -14,7 +14,7 @@ from support.needs import needs_native
 
 def compiled_rules() -> type[Replica]:
     """Replicas that check and take in frames as real ones do, with their own keys."""
-    from quorate.compiled_replica import CompiledReplica
+    from quorate.native.replica import CompiledReplica
 
     class Compiled(CompiledReplica):
         def __init__(self, *arguments: Any, **named: Any) -> None:

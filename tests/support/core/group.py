@@ -11,7 +11,6 @@ from msgspec.structs import replace
 
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.auth.keys import KeyPair
-from quorate.compiled_replica import CompiledReplica
 from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.core.context import Core
 from quorate.core.effects import Broadcast, Effect, Persist, Restart, Send, SendReply, Trace
@@ -23,6 +22,7 @@ from quorate.messages.protocol import BackupPieces, Message, Reply, Request
 from quorate.messages.reads import Read, ReadReply
 from quorate.messages.records import Record, StableRecord
 from quorate.messages.tree import Path
+from quorate.native.replica import CompiledReplica
 from quorate.services.counter import CounterService
 from quorate.storage.memory import MemoryJournal
 

@@ -18,7 +18,7 @@ class RedisGroup(Group):
     """Replicas with a Redis service, whose rules are compiled or not."""
 
     def __init__(self, is_compiled: bool, holds_commits: bool = False) -> None:
-        from quorate.compiled_replica import CompiledReplica
+        from quorate.native.replica import CompiledReplica
 
         super().__init__(holds_commits=holds_commits)
         for number, authenticator in enumerate(self.authenticators):

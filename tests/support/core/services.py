@@ -1,7 +1,7 @@
 """Small services of every kind, with random operations."""
 
 import quorate
-from quorate.compiled_replica import replica_for
+from quorate.native.replica import replica_for
 from quorate.objects.declaration.classes import kind_of
 from quorate.objects.engine.service import ObjectsService
 from quorate.redis.tools import redis_operation

@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable, Sequence
 from random import Random
 from typing import Any, Final, NamedTuple, Protocol
 
-from quorate.compiled_replica import CompiledReplica
 from quorate.core.context import Core
 from quorate.core.effects import Broadcast, CloseLinks, Effect, Move, Persist, Restart, Send, SendReply, Trace
 from quorate.core.ports import Opened, Service
@@ -27,6 +26,7 @@ from quorate.lab.sim.trace import NoteKind
 from quorate.messages.kinds import may_send
 from quorate.messages.protocol import Message
 from quorate.messages.records import BatchRecord, Record, RecoveryRecord, StableRecord
+from quorate.native.replica import CompiledReplica
 from quorate.proofs.witness import WATCHED
 from quorate.services.emptying import emptied
 

@@ -12,7 +12,6 @@ from itertools import zip_longest
 from typing import Final, Literal, get_args
 
 from quorate import native
-from quorate.compiled_replica import CompiledReplica, can_be_compiled
 from quorate.config import ClusterConfiguration
 from quorate.core.effects import Effect
 from quorate.core.ports import Entropy, Service
@@ -21,6 +20,7 @@ from quorate.errors import ConfigurationError, InvariantViolation
 from quorate.lab.sim.frozen_state import state_of
 from quorate.lab.sim.signature_cache import CachingAuthenticator
 from quorate.messages.records import Record
+from quorate.native.replica import CompiledReplica, can_be_compiled
 
 RulesName = Literal["python", "compiled", "mixed", "compared"]
 RULES: Final[tuple[str, ...]] = get_args(RulesName)

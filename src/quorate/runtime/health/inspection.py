@@ -16,7 +16,6 @@ from msgspec.structs import asdict, replace
 import quorate
 from quorate import native
 from quorate.auth.authenticator import ReplicaAuthenticator
-from quorate.compiled_replica import CompiledReplica
 from quorate.config import ClusterConfiguration
 from quorate.contract.hooks import unwrapped
 from quorate.core.quorum import quorums_of
@@ -27,6 +26,7 @@ from quorate.messages.batch_report import BatchReport, asks_for_batch, nonce_for
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Refused, Report
+from quorate.native.replica import CompiledReplica
 from quorate.net.handshake import Refusal
 from quorate.net.links import Dialer
 from quorate.objects.engine.service import ObjectsService
