@@ -15,8 +15,8 @@ from quorate.messages.reads import ReadReply
 from quorate.net.cipher import LinkKeys
 from quorate.net.tls import Records
 from quorate.objects.engine.direct import Plan, Request
+from quorate.persistence.state_entries import Replay as Replay
 from quorate.state.table import Table as Table
-from quorate.storage.state_entries import Replay as Replay
 
 INTERFACE: int
 
@@ -179,7 +179,7 @@ class VotesWriter:
         """Write everything into a new file."""
 
     def extent(self) -> tuple[int, int, list[tuple[int, int, int]]] | None:
-        """The number of the file, up to where it was written, and its stretches as `storage.segments` has them. It
+        """The number of the file, up to where it was written, and its stretches as `persistence.segments` has them. It
         waits for a write that is in progress."""
 
     def records(self) -> list[bytes]:

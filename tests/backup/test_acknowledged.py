@@ -32,6 +32,8 @@ from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import SEPARATE_BYTES, Commit, Outcome, Prepare, PrePrepare, Request
 from quorate.messages.records import CheckpointRecord, DecidedRecord, RecoveryRecord, StableRecord
 from quorate.messages.tree import NodeKind
+from quorate.persistence.state import StateLog
+from quorate.persistence.votes import FileJournal
 from quorate.runtime.disk.attempts import Executing
 from quorate.runtime.disk.durability import make_place, owner_of, storage_of
 from quorate.runtime.disk.old_copy import OLD_COPY_FILE, mark_old_copy
@@ -40,8 +42,6 @@ from quorate.runtime.disk.skipped import Batch, write_skipped
 from quorate.runtime.divergence.recorder import DIVERGENCE_FILE, Saved
 from quorate.runtime.lifetime import mark_started
 from quorate.services.counter import CounterService
-from quorate.storage.state import StateLog
-from quorate.storage.votes import FileJournal
 from support.core.group import Group, total_of
 
 SETTINGS = Settings(durability="sync", checkpoint_interval=4, view_change_timeout_ms=200)

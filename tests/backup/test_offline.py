@@ -21,10 +21,10 @@ from quorate.errors import BackupRefused, ConfigurationError
 from quorate.folders.folder import ClusterFolder, load_client, load_cluster, load_replica
 from quorate.messages.records import StableRecord
 from quorate.messages.skips import StuckRecord
+from quorate.persistence.votes import FileJournal
 from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.runtime.disk.stuck_file import write_stuck
 from quorate.runtime.lifetime import AlreadyRunning, forget_start, hold_folder, mark_started
-from quorate.storage.votes import FileJournal
 from support.backups import NUMBER, Made, certificate_of, make_backup, make_cluster
 
 

@@ -16,7 +16,7 @@ from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import Batch, Commit, Decided, Prepare, PrePrepare, StatePieces
 from quorate.messages.protocol import Status as StatusMessage
 from quorate.messages.records import PrePreparedRecord
-from quorate.storage.memory import MemoryJournal
+from quorate.persistence.memory import MemoryJournal
 from support.core.staging import CAUGHT, SECOND, SMALL, Broken, Stage, plan_of, play, weaken
 from support.samples import long_except
 

@@ -16,7 +16,7 @@ from quorate.errors import InvariantViolation
 from quorate.messages.digests import NULL_DIGEST
 from quorate.messages.protocol import Checkpoint, Commit, Decided
 from quorate.messages.protocol import Status as StatusMessage
-from quorate.storage.memory import MemoryJournal
+from quorate.persistence.memory import MemoryJournal
 from support.core.group import KeptCounter, total_of
 from support.core.staging import CAUGHT, Stage, weaken
 

@@ -16,7 +16,7 @@ from quorate.lab.sim.plan import ClientPlan, Crash, Cut, Pause, Plan
 from quorate.lab.sim.world import World
 from quorate.messages.protocol import Commit, Decided
 from quorate.messages.protocol import Status as StatusMessage
-from quorate.storage.memory import MemoryJournal
+from quorate.persistence.memory import MemoryJournal
 from support.core.staging import CAUGHT, SECOND, SMALL, Stage, plan_of, play, play_judged, weaken
 
 MINUTE = 60 * SECOND

@@ -8,7 +8,7 @@ from quorate.config import Settings
 from quorate.core.replay import Replay, ring_bytes
 from quorate.core.replica import Replica
 from quorate.messages.protocol import Commit
-from quorate.storage.memory import MemoryJournal
+from quorate.persistence.memory import MemoryJournal
 from support.core.compiled import BOTH_RULES
 from support.core.group import Group, KeptCounter, total_of
 

@@ -16,9 +16,9 @@ from quorate.config import new_settings
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.local.addresses import free_ports
 from quorate.messages.records import CheckpointRecord, StableRecord
+from quorate.persistence import log_file
 from quorate.redis.tools import redis_operation
 from quorate.runtime.disk.durability import find, storage_of
-from quorate.storage import log_file
 from support.crashes import flip, kill, start
 from support.samples import long_except, short_and_long
 

@@ -38,7 +38,7 @@ from quorate.messages.records import (
     Record,
     ViewRecord,
 )
-from quorate.storage.memory import MemoryJournal
+from quorate.persistence.memory import MemoryJournal
 from support.core.durable_votes import Recorder, says, votes_of
 from support.core.group import Group, total_of
 

@@ -11,8 +11,8 @@ import pytest
 from quorate.core.ports import Context
 from quorate.messages import protocol, reads, records
 from quorate.messages.codec import Envelope
+from quorate.persistence import sectors
 from quorate.runtime.disk import attempts
-from quorate.storage import sectors
 
 ROOT = Path(__file__).parents[2]
 NATIVE = ROOT / "native" / "src"

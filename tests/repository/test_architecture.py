@@ -45,7 +45,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "folders": {"auth", "config", "errors", "messages"},
     "net": {"auth", "config", "core", "errors", "messages", "native"},
     "state": {"errors", "messages", "native"},
-    "storage": {"config", "errors", "messages", "native"},
+    "persistence": {"config", "errors", "messages", "native"},
     "store": {"errors", "messages"},
     # What a service is built on. The rest of `services` loads services, among them classes.
     "services.registry": {"errors", "messages"},
@@ -71,7 +71,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "runtime": {
         *("auth", "native.replica", "config", "core", "errors", "folders", "messages", "native", "net", "services"),
-        *("objects", "proofs", "storage", "store"),
+        *("objects", "proofs", "persistence", "store"),
     },
     "native.replica": {"config", "core", "messages", "native"},
     "local": {"errors"},
@@ -87,7 +87,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         "net",
         "proofs",
         "runtime",
-        "storage",
+        "persistence",
     },
     # The laboratory. `lab.sim` and `runtime` drive the same core, and never meet.
     "lab": set(),
@@ -96,7 +96,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
     "lab.sim": {
         *("auth", "client", "native.replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
-        *("backup", "lab.sites", "net", "proofs", "services", "state", "storage", "store"),
+        *("backup", "lab.sites", "net", "proofs", "services", "state", "persistence", "store"),
     },
     "lab.run_file": {"core", "errors", "lab.sim", "messages"},
     "lab.page": {
@@ -125,7 +125,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "lab.chaos": {
         *("client", "config", "core", "errors", "folders", "lab.attack", "lab.sim", "local", "objects", "runtime"),
-        *("admin", "batteries", "lab.relay", "messages", "native", "services", "storage", "store"),
+        *("admin", "batteries", "lab.relay", "messages", "native", "services", "persistence", "store"),
     },
     # Outermost: nothing but the command line imports them.
     "gateways": set(),
@@ -164,7 +164,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
     "backup": {
         *("auth", "client", "config", "core", "errors", "folders", "messages", "runtime"),
-        *("objects", "proofs", "services", "storage", "store"),
+        *("objects", "proofs", "services", "persistence", "store"),
     },
     "admin": {
         *("auth", "backup", "client", "config", "core", "errors", "folders", "local", "messages", "monitor", "net"),

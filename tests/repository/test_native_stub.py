@@ -9,8 +9,8 @@ import pytest
 from quorate import native
 from quorate.client.operation_queue import OperationQueue
 from quorate.contract.call_log import CallLog
+from quorate.persistence.state_entries import Replay
 from quorate.state.table import Table
-from quorate.storage.state_entries import Replay
 from support.needs import NO_NATIVE
 
 if not native.is_used:

@@ -15,11 +15,11 @@ from quorate.core.effects import Broadcast, Persist
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.messages.protocol import Prepare, PrePrepare
 from quorate.messages.records import CheckpointRecord, DecidedRecord
+from quorate.persistence.votes import FileJournal
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
 from quorate.runtime.disk.durability import owner_of, storage_of
-from quorate.storage.votes import FileJournal
 from support.deadlines import scaled
 from support.needs import NO_NATIVE
 

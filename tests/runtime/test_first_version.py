@@ -16,12 +16,12 @@ from quorate.folders.folder import create_cluster, load_replica
 from quorate.objects.code.archive import version_of
 from quorate.objects.code.versions import stage
 from quorate.objects.engine.service import ObjectsService
+from quorate.persistence.conditions import CONDITIONS_FILE
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.disk.durability import find, let_recover, storage_of
 from quorate.runtime.exec_state import hand_over
 from quorate.runtime.lifetime import mark_started
 from quorate.runtime.moving import unwrapped
-from quorate.storage.conditions import CONDITIONS_FILE
 
 SOURCE = "import quorate\n\n@quorate.replicated\nclass Box:\n    size: int = {}\n"
 FIRST, SECOND = (version_of(SOURCE.format(size).encode()) for size in (1, 22))

@@ -15,6 +15,7 @@ from quorate.messages.protocol import Inspect, Prepare, Status
 from quorate.messages.reasons import Code
 from quorate.messages.records import DecidedRecord
 from quorate.messages.report import Refused
+from quorate.persistence.memory import MemoryJournal
 from quorate.runtime.awake_clock import STANDSTILL
 from quorate.runtime.driver import Driver
 from quorate.runtime.node import TURN_FRAMES_MAX, Node
@@ -22,7 +23,6 @@ from quorate.runtime.open_links import Roster
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.telemetry import Telemetry
 from quorate.runtime.throttle import Throttle
-from quorate.storage.memory import MemoryJournal
 from support.deadlines import scaled
 
 A = b"a" * 32

@@ -17,8 +17,8 @@ from quorate.messages.digests import answer_digest
 from quorate.messages.protocol import Inspect, Inspection, NewKey, Prepare, PrePrepare, Reply, Status
 from quorate.messages.reads import ADVICE_NONCE, Await, Read, ReadReply
 from quorate.net.alarm import microseconds_now
+from quorate.persistence.votes import NEW_FILE
 from quorate.runtime import accounts
-from quorate.storage.votes import NEW_FILE
 from support.needs import NO_NATIVE
 
 if not native.is_used:

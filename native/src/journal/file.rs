@@ -1,4 +1,4 @@
-//! The file of votes, open for writing: `storage.log_file.LogFile`, with the groups of `storage.segments`.
+//! The file of votes, open for writing: `persistence.log_file.LogFile`, with the groups of `persistence.segments`.
 
 use std::collections::hash_map::RandomState;
 use std::fs::{File, OpenOptions};

@@ -1,4 +1,4 @@
-//! The latest record of each key, as `storage.memory` keeps them, and the group of a file in which each stands.
+//! The latest record of each key, as `persistence.memory` keeps them, and the group of a file in which each stands.
 
 use std::collections::HashMap;
 

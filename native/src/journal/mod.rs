@@ -1,4 +1,4 @@
-//! A replica's votes on disk: `storage.votes`, and of `runtime.disk.disk_writer` the thread that writes them. A record is
+//! A replica's votes on disk: `persistence.votes`, and of `runtime.disk.disk_writer` the thread that writes them. A record is
 //! the msgpack that `messages.records` defines. Other compiled code uses `Journal`, and Python `VotesWriter`.
 
 mod event;

@@ -1,4 +1,4 @@
-//! Groups of bytes in checksummed sectors. `storage.sectors` says how they are read, and why they look so.
+//! Groups of bytes in checksummed sectors. `persistence.sectors` says how they are read, and why they look so.
 
 use std::ops::{Deref, DerefMut};
 
@@ -6,7 +6,7 @@ pub const SECTOR: usize = 512;
 const CHECKSUM: usize = 4;
 /// Before the data of a group stands its length.
 const LENGTH: usize = 4;
-/// The data begin with a head: `storage.segments._OLDEST_BYTES`.
+/// The data begin with a head: `persistence.segments._OLDEST_BYTES`.
 const HEAD: usize = 8;
 /// Checksum, file, group, known group, place, and how many sectors of the group follow.
 const HEADER: usize = 32;

@@ -1,4 +1,4 @@
-//! Where the groups of a file go, and which of its segments are free. `storage.segments` has the rules and their reasons.
+//! Where the groups of a file go, and which of its segments are free. `persistence.segments` has the rules and their reasons.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! A replica's votes, in memory and in one file: `storage.votes.FileJournal` and `storage.placed_records`.
+//! A replica's votes, in memory and in one file: `persistence.votes.FileJournal` and `persistence.placed_records`.
 
 use std::fs::{self, File};
 use std::io;

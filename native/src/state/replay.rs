@@ -1,4 +1,4 @@
-//! `quorate.storage.state_entries.Replay`: the leaves that the entries of the state log add up to.
+//! `quorate.persistence.state_entries.Replay`: the leaves that the entries of the state log add up to.
 
 use std::collections::HashMap;
 

@@ -10,9 +10,9 @@ from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.folders.folder import ReplicaFolder, identify
 from quorate.messages.records import Record
+from quorate.persistence.votes import FileJournal
 from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.runtime.lifetime import has_started
-from quorate.storage.votes import FileJournal
 
 
 class Absent(NamedTuple):

@@ -38,6 +38,8 @@ from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, StableRecord
 from quorate.messages.skips import Skip, merged
 from quorate.objects.engine.service import ObjectsService
+from quorate.persistence.state import StateLog
+from quorate.persistence.votes import VOTES_FILE
 from quorate.runtime.disk.attempts import DEATHS_MAX, read_notes
 from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
 from quorate.runtime.disk.old_copy import read_old_copy
@@ -51,8 +53,6 @@ from quorate.runtime.lifetime import LOCK_FILE, has_started, hold_folder
 from quorate.services.emptying import emptied, move_into
 from quorate.services.loading import load_service
 from quorate.services.store import tree_of
-from quorate.storage.state import StateLog
-from quorate.storage.votes import VOTES_FILE
 from quorate.store.lmdb_engine import LmdbEngine
 
 _Value = TypeVar("_Value")

@@ -63,12 +63,12 @@ from quorate.messages.protocol import Checkpoint
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.tree import Path
 from quorate.objects.engine.service import ObjectsService
+from quorate.persistence.state import StateLog
+from quorate.persistence.votes import FileJournal
 from quorate.runtime.disk.durability import STORAGE_FOLDER, find, make_place, owner_of, storage_of
 from quorate.runtime.lifetime import MARKER_FILE, forget_start, hold_folder
 from quorate.runtime.memory import drop_state
 from quorate.services.loading import load_service
-from quorate.storage.state import StateLog
-from quorate.storage.votes import FileJournal
 
 UNFINISHED_FILE: Final = "restore.unfinished"
 """Marker file that exists in a cluster's folder while its members switch to a restored state."""

@@ -18,13 +18,13 @@ from quorate.messages.skips import NOWHERE, label
 from quorate.monitor.disks import is_nearly_full
 from quorate.monitor.doctor import Finding, HangingDisk
 from quorate.monitor.processes import holder_of, why_stuck
+from quorate.persistence.votes import FileJournal
 from quorate.runtime.disk.attempts import read_notes
 from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings, owner_of, storage_of
 from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.divergence.slow_call import WAIT_FOR_INSTALL, SlowCall, read_slow_call
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.lifetime import has_started
-from quorate.storage.votes import FileJournal
 
 
 def look_into(path: Path, configuration: ClusterConfiguration, passphrase_of: PassphraseSource) -> list[Finding]:

@@ -32,6 +32,7 @@ from quorate.net.handshake import HALF_BYTES, NO_HALF, Identity, names_halves
 from quorate.net.links import LinkHandler
 from quorate.net.switchboard import switchboard_if_compiled
 from quorate.net.tls import Credentials
+from quorate.persistence.history import HISTORY_FOLDER, HistoryLog
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.disk.attempts import Executing
 from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
@@ -60,7 +61,6 @@ from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.stepping_down import answer_step_down
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
 from quorate.runtime.throttle import Throttle
-from quorate.storage.history import HISTORY_FOLDER, HistoryLog
 
 
 class Fittings:

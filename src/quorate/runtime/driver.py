@@ -21,10 +21,10 @@ from quorate.core.effects import (
 )
 from quorate.messages.protocol import BackupPieces, LogEntries
 from quorate.messages.records import Record
+from quorate.persistence.memory import MemoryJournal
 from quorate.runtime.disk.disk_writer import DiskWriter
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Journal, Link
-from quorate.storage.memory import MemoryJournal
 
 TURNS_AHEAD_MAX: Final = 16
 """Maximum number of event loop turns whose effects may be waiting for the disk."""

@@ -23,9 +23,9 @@ from quorate.messages.records import Forget, Record
 from quorate.messages.tree import Path
 from quorate.net.alarm import microseconds_now
 from quorate.objects.engine.service import ObjectsService
+from quorate.persistence.memory import MemoryJournal
 from quorate.runtime.disk.changed_leaves import SearchedLeaves
 from quorate.services.emptying import emptied
-from quorate.storage.memory import MemoryJournal
 
 DESCRIPTOR: Final = "QUORATE_HANDED_OVER"
 """The environment variable that holds the file descriptor."""

@@ -25,7 +25,7 @@ from quorate.messages.records import (
     StableRecord,
     ViewRecord,
 )
-from quorate.storage.segments import Segments
+from quorate.persistence.segments import Segments
 from support.plans import PLAN
 
 CONTEXT = Context(client=bytes(32), time=0, seed=bytes(32), sequence_number=1)

@@ -13,11 +13,11 @@ from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.config import SETTING_CLASSES, Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder, create_cluster, load_replica
+from quorate.persistence.conditions import CONDITIONS_FILE
+from quorate.persistence.votes import FileJournal
 from quorate.runtime.disk.changed_settings import MAY_GROW
 from quorate.runtime.disk.durability import find, let_recover, owner_of, storage_of
 from quorate.runtime.lifetime import mark_started
-from quorate.storage.conditions import CONDITIONS_FILE
-from quorate.storage.votes import FileJournal
 from support.core.group import Group, key_pair, total_of
 from support.samples import long_except
 

@@ -13,16 +13,16 @@ import pytest
 from quorate.core.effects import Broadcast, Persist
 from quorate.messages.protocol import Prepare, PrePrepare
 from quorate.messages.records import DecidedRecord, StableRecord
+from quorate.persistence.compiled_votes import CompiledJournal
+from quorate.persistence.log_file import Owner
+from quorate.persistence.state import StateLog
+from quorate.persistence.votes import NEW_FILE, FileJournal
 from quorate.runtime import driver as drivers
 from quorate.runtime.disk import disk_writer as keepers
 from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
 from quorate.runtime.disk.disk_writer import DiskWriter, PythonDiskWriter
 from quorate.runtime.driver import PatientDriver
 from quorate.runtime.open_links import Roster
-from quorate.storage.compiled_votes import CompiledJournal
-from quorate.storage.log_file import Owner
-from quorate.storage.state import StateLog
-from quorate.storage.votes import NEW_FILE, FileJournal
 from support.deadlines import scaled
 from support.needs import needs_native
 

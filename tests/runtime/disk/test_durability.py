@@ -28,11 +28,11 @@ from quorate.messages.records import (
     StableRecord,
     ViewRecord,
 )
+from quorate.persistence.log_file import Owner
+from quorate.persistence.votes import FileJournal
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.disk.durability import Found, find, forget_storage, let_recover, storage_of
 from quorate.runtime.lifetime import mark_started
-from quorate.storage.log_file import Owner
-from quorate.storage.votes import FileJournal
 
 A = b"a" * 32
 

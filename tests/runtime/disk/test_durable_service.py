@@ -14,13 +14,13 @@ from quorate.core.ports import Context
 from quorate.errors import InvariantViolation
 from quorate.lab.sim.disk import leaves_of
 from quorate.messages.tree import Path
+from quorate.persistence.log_file import Owner
+from quorate.persistence.state import StateLog
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.operation import Pipeline, encode_operation
 from quorate.runtime.disk.durable_service import DurableService
 from quorate.runtime.logged_service import LoggedService
 from quorate.runtime.telemetry import Telemetry
-from quorate.storage.log_file import Owner
-from quorate.storage.state import StateLog
 
 OWNER = Owner(b"c" * 16, b"i" * 16, b"p" * 32)
 

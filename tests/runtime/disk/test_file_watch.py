@@ -11,12 +11,12 @@ import pytest
 
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster, load_replica
+from quorate.persistence import state
 from quorate.runtime.disk.durability import find, owner_of, storage_of
 from quorate.runtime.disk.file_watch import FileWatch
 from quorate.runtime.disk.results_file import ResultsFile
 from quorate.runtime.lifetime import mark_started
 from quorate.services.registry import SHORT_NAMES
-from quorate.storage import state
 from quorate.store import lmdb_engine
 from support.crashes import flip
 

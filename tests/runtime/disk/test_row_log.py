@@ -15,14 +15,14 @@ import pytest
 from quorate.host import system
 from quorate.lab.sim.disk import leaves_of
 from quorate.messages import leaves as pieces
+from quorate.persistence import log_file, state
+from quorate.persistence.log_file import STATE, Owner
+from quorate.persistence.state import PARTIAL, PEAK_FACTOR, StateLog
 from quorate.runtime.disk import durable_service
 from quorate.runtime.disk.durable_service import DurableService
 from quorate.services.table import TableService
 from quorate.state import ImmutableCodec, Shape, Table
 from quorate.state.table import Table as PythonTable
-from quorate.storage import log_file, state
-from quorate.storage.log_file import STATE, Owner
-from quorate.storage.state import PARTIAL, PEAK_FACTOR, StateLog
 
 OWNER = Owner(b"c" * 16, b"i" * 16, b"p" * 32)
 SEGMENT = 20_000

@@ -23,8 +23,8 @@ from quorate.messages.reads import Read, ReadReply
 from quorate.messages.records import Record, StableRecord
 from quorate.messages.tree import Path
 from quorate.native.replica import CompiledReplica
+from quorate.persistence.memory import MemoryJournal
 from quorate.services.counter import CounterService
-from quorate.storage.memory import MemoryJournal
 
 Filter = Callable[[int, int, Message], bool]
 """Whether a message of a sender reaches a receiver."""

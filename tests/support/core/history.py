@@ -18,9 +18,9 @@ from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.folders.folder import load_replica, render_configuration
 from quorate.messages.access import Accepted, AccessOperation
+from quorate.persistence.history import HistoryLog
 from quorate.runtime.disk.durability import find
 from quorate.services.loading import load_service
-from quorate.storage.history import HistoryLog
 from support.core.backup_client import FakeClient
 from support.core.group import Group, key_pair
 

@@ -18,7 +18,7 @@ from quorate.lab.chaos.machines import Machines
 from quorate.lab.chaos.plan import PARTITIONS, Change, Fault, Restore, Step
 from quorate.lab.chaos.victims import FaultBudget
 from quorate.lab.chaos.watch import Watch
-from quorate.storage.votes import VOTES_FILE
+from quorate.persistence.votes import VOTES_FILE
 from quorate.store.lmdb_engine import STORE_FILE
 
 RECOVER_SECONDS: Final = 180.0

@@ -8,9 +8,9 @@ from typing import Final
 
 from quorate.errors import require
 from quorate.messages.records import Record
-from quorate.storage.placed_records import PlacedRecords, decode_group
-from quorate.storage.sectors import SECTOR
-from quorate.storage.segments import decode_segments
+from quorate.persistence.placed_records import PlacedRecords, decode_group
+from quorate.persistence.sectors import SECTOR
+from quorate.persistence.segments import decode_segments
 
 SEGMENT_BYTES: Final = 4 * SECTOR
 """Segment size. It is small, so that short runs reuse segments."""
@@ -18,7 +18,7 @@ _PENDING_MAX: Final = 1024
 
 
 class MemoryMedium:
-    """An in-memory `storage.segments.Medium`. A power failure keeps an arbitrary subset of its unsynced sectors."""
+    """An in-memory `persistence.segments.Medium`. A power failure keeps an arbitrary subset of its unsynced sectors."""
 
     number = 1
 

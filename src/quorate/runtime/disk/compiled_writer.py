@@ -10,8 +10,8 @@ from concurrent.futures import Future
 from typing import TypeVar
 
 from quorate.messages.records import Record
+from quorate.persistence.compiled_votes import CompiledJournal
 from quorate.runtime.disk.disk_writer import VOTES, DiskWriter, States
-from quorate.storage.compiled_votes import CompiledJournal
 
 _Result = TypeVar("_Result")
 

@@ -23,8 +23,8 @@ from typing import Any, Final, Protocol, TypeVar
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.rows import Change
 from quorate.messages.tree import Path as TreePath
-from quorate.storage.patrol import Damage
-from quorate.storage.votes import FileJournal
+from quorate.persistence.patrol import Damage
+from quorate.persistence.votes import FileJournal
 
 RETRY_SECONDS: Final = 0.5
 """Delay before a failed write is retried."""
@@ -65,7 +65,7 @@ class CheckedFile(Protocol):
 
 
 class States(Protocol):
-    """Checkpoint storage: `storage.state.StateLog` or `runtime.disk.stored_state.StoredStates`."""
+    """Checkpoint storage: `persistence.state.StateLog` or `runtime.disk.stored_state.StoredStates`."""
 
     @property
     def spare_bytes(self) -> int:

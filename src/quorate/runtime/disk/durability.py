@@ -18,6 +18,12 @@ from quorate.host.folder_sync import make_folder, sync_folder
 from quorate.messages.records import KeyRecord, Record, RecoveryRecord, StableRecord
 from quorate.net.framing import frame_bytes_max_of
 from quorate.objects.engine.service import ObjectsService
+from quorate.persistence.compiled_votes import CompiledJournal
+from quorate.persistence.conditions import Conditions, read_conditions
+from quorate.persistence.log_file import Owner
+from quorate.persistence.memory import MemoryJournal
+from quorate.persistence.state import Loaded, StateLog
+from quorate.persistence.votes import VOTES_FILE, FileJournal
 from quorate.runtime.disk.changed_settings import refuse_unsafe_changes, stored_in
 from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
 from quorate.runtime.disk.disk_writer import DiskWriter, PythonDiskWriter, States
@@ -38,12 +44,6 @@ from quorate.runtime.lifetime import has_started, mark_started
 from quorate.runtime.open_links import Roster
 from quorate.services.loading import load_service, resume_service
 from quorate.services.store import tree_of
-from quorate.storage.compiled_votes import CompiledJournal
-from quorate.storage.conditions import Conditions, read_conditions
-from quorate.storage.log_file import Owner
-from quorate.storage.memory import MemoryJournal
-from quorate.storage.state import Loaded, StateLog
-from quorate.storage.votes import VOTES_FILE, FileJournal
 from quorate.store import lmdb_engine
 
 STORAGE_FOLDER: Final = "storage"

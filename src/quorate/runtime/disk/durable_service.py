@@ -13,9 +13,9 @@ from quorate.core.ports import Service
 from quorate.errors import require
 from quorate.messages.rows import Change
 from quorate.messages.tree import DIGEST_SIZE, EMPTY, NodeKind, Path, kind_of_node
+from quorate.persistence.state import PARTIAL
 from quorate.runtime.disk.changed_leaves import changed_leaves_of
 from quorate.services.emptying import emptied, move_into
-from quorate.storage.state import PARTIAL
 
 NODES_A_CALL: Final = 32
 """Maximum number of tree nodes visited per call of `digest`: about a millisecond's work."""

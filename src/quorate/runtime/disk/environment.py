@@ -14,11 +14,11 @@ import quorate
 from quorate import native
 from quorate.folders.folder import ReplicaFolder
 from quorate.objects.code.archive import version_of
+from quorate.persistence.conditions import Period
 from quorate.runtime.disk.changed_settings import values_of
 from quorate.runtime.disk.skipped import read_skipped
 from quorate.services.loading import source_of
 from quorate.services.registry import BUILT_IN
-from quorate.storage.conditions import Period
 
 _FILES_MAX: Final = 256
 _PERIODS_MAX: Final = 8

@@ -18,11 +18,11 @@ from quorate.folders.folder import ReplicaFolder
 from quorate.host.folder_sync import make_folder
 from quorate.host.writing import replace_file
 from quorate.objects.engine.service import ObjectsService
+from quorate.persistence.conditions import CONDITIONS_FILE
 from quorate.runtime.disk.disk_writer import RETRY_SECONDS, DiskWriter
 from quorate.runtime.disk.durability import Found, make_place, storage_of
 from quorate.runtime.disk.durable_service import DurableService
 from quorate.runtime.lifetime import MARKER_FILE
-from quorate.storage.conditions import CONDITIONS_FILE
 
 CHECK_SECONDS: Final = 1.0
 

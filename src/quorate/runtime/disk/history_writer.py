@@ -6,9 +6,9 @@ import asyncio
 import logging
 
 from quorate.messages.history import Interval
+from quorate.persistence.history import HistoryLog
 from quorate.runtime.disk.disk_writer import DiskWriter
 from quorate.runtime.telemetry import Telemetry
-from quorate.storage.history import HistoryLog
 
 
 class HistoryWriter:

@@ -15,14 +15,14 @@ from quorate.objects.code.archive import Archive, version_of
 from quorate.objects.code.sources import whole_source
 from quorate.objects.code.versions import last_used, staged
 from quorate.objects.engine.service import ObjectsService
+from quorate.persistence.conditions import CONDITIONS_FILE, Conditions, Period, read_conditions, write_conditions
+from quorate.persistence.log_file import Owner
+from quorate.persistence.votes import VOTES_FILE
 from quorate.runtime.disk.changed_settings import values_of
 from quorate.runtime.disk.environment import environment_of, with_period
 from quorate.runtime.disk.results_file import highest_noted
 from quorate.runtime.lifetime import LOCK_FILE, has_started
 from quorate.services.loading import source_of
-from quorate.storage.conditions import CONDITIONS_FILE, Conditions, Period, read_conditions, write_conditions
-from quorate.storage.log_file import Owner
-from quorate.storage.votes import VOTES_FILE
 
 
 def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[Record]) -> str | None:

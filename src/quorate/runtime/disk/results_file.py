@@ -19,9 +19,9 @@ from typing import Final
 from quorate.core.replay import Replay, repair_ring, ring_bytes
 from quorate.errors import ConfigurationError
 from quorate.host import system
+from quorate.persistence.conditions import Period
 from quorate.runtime.crashes import raise_if_failed
 from quorate.runtime.disk.environment import probable_cause
-from quorate.storage.conditions import Period
 
 RESULTS_FILE: Final = "results"
 SYNC_SECONDS: Final = 1.0

@@ -16,11 +16,11 @@ from quorate.contract.hooks import hooks_of
 from quorate.core.replica import Replica
 from quorate.core.reserve import RESERVE_MAX, Space, promised_bytes, reserve_of
 from quorate.folders.folder import ReplicaFolder
+from quorate.persistence.history import HistoryLog
 from quorate.runtime.disk.disk_writer import DiskWriter
 from quorate.runtime.disk.durability import Found, storage_of
 from quorate.runtime.node import Node
 from quorate.services.store import tree_of
-from quorate.storage.history import HistoryLog
 
 INTERVAL_SECONDS: Final = 1.0
 SHORT_INTERVAL_SECONDS: Final = 0.1

@@ -13,9 +13,9 @@ from quorate.host.folder_sync import sync_folder
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.tree import EMPTY
 from quorate.messages.tree import Path as TreePath
+from quorate.persistence.patrol import Damage
+from quorate.persistence.votes import VOTES_FILE
 from quorate.runtime.disk.disk_writer import DiskWriter
-from quorate.storage.patrol import Damage
-from quorate.storage.votes import VOTES_FILE
 from quorate.store.engine import Changes
 from quorate.store.lmdb_engine import STORE_FILE, LmdbEngine
 from quorate.store.tree import Tree

@@ -13,7 +13,7 @@ group, and up to which group everything was known to be on disk. So after a cras
 A disk writes 512 bytes as a whole or not at all, so a sector of that size is never half written. Larger sectors cost
 less to read and write. They may be half written, and then count as rotten.
 
-`storage.segments` has the same sectors in a file that is written again and again.
+`persistence.segments` has the same sectors in a file that is written again and again.
 """
 
 from __future__ import annotations

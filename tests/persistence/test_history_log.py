@@ -6,8 +6,8 @@ from quorate.config import Settings
 from quorate.core.reserve import Space
 from quorate.folders.folder import load_replica
 from quorate.messages.history import PART_BYTES, Interval
+from quorate.persistence.history import HistoryLog
 from quorate.runtime.disk import space_watch
-from quorate.storage.history import HistoryLog
 from support.backups import make_cluster
 
 

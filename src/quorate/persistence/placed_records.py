@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 import msgspec
 
 from quorate.messages.records import Forget, Record
-from quorate.storage.memory import MemoryJournal
-from quorate.storage.segments import Medium, Segments
+from quorate.persistence.memory import MemoryJournal
+from quorate.persistence.segments import Medium, Segments
 
 _GROUP_BYTES: Final = 1 << 20
 """Approximate size of a new file's initial commit groups."""

@@ -8,8 +8,8 @@ from pathlib import Path
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.storage.log_file import VOTES, Owner, read_log_file
-from quorate.storage.sectors import SECTOR, crc32, decode_sectors, encode_group
+from quorate.persistence.log_file import VOTES, Owner, read_log_file
+from quorate.persistence.sectors import SECTOR, crc32, decode_sectors, encode_group
 
 FILE = 7
 END = bytes(SECTOR)

@@ -30,19 +30,19 @@ from quorate.messages.records import (
     StableRecord,
     ViewRecord,
 )
-from quorate.storage import log_file, votes
-from quorate.storage.log_file import Owner
-from quorate.storage.memory import MemoryJournal
-from quorate.storage.placed_records import decode_group
-from quorate.storage.sectors import SECTOR, read_sectors
-from quorate.storage.segments import decode_segments
-from quorate.storage.votes import VOTES_FILE, FileJournal
+from quorate.persistence import log_file, votes
+from quorate.persistence.log_file import Owner
+from quorate.persistence.memory import MemoryJournal
+from quorate.persistence.placed_records import decode_group
+from quorate.persistence.sectors import SECTOR, read_sectors
+from quorate.persistence.segments import decode_segments
+from quorate.persistence.votes import VOTES_FILE, FileJournal
 from support.needs import NO_NATIVE
 
 if not native.is_used:
     pytest.skip(NO_NATIVE, allow_module_level=True)
 
-from quorate.storage.compiled_votes import CompiledJournal
+from quorate.persistence.compiled_votes import CompiledJournal
 
 ROOM = 4096
 A = b"a" * 32

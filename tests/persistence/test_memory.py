@@ -13,7 +13,7 @@ from quorate.messages.records import (
     StableRecord,
     ViewRecord,
 )
-from quorate.storage.memory import MemoryJournal
+from quorate.persistence.memory import MemoryJournal
 
 A = b"a" * 32
 B = b"b" * 32

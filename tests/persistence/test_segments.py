@@ -12,12 +12,12 @@ import pytest
 
 from quorate.lab.sim.vote_file import MemoryMedium
 from quorate.messages.records import BatchRecord, KeyRecord, Record, ViewRecord
-from quorate.storage.log_file import Owner
-from quorate.storage.memory import MemoryJournal
-from quorate.storage.placed_records import PlacedRecords, decode_group
-from quorate.storage.sectors import SECTOR, read_sectors
-from quorate.storage.segments import decode_segments
-from quorate.storage.votes import FileJournal
+from quorate.persistence.log_file import Owner
+from quorate.persistence.memory import MemoryJournal
+from quorate.persistence.placed_records import PlacedRecords, decode_group
+from quorate.persistence.sectors import SECTOR, read_sectors
+from quorate.persistence.segments import decode_segments
+from quorate.persistence.votes import FileJournal
 
 SEGMENT = 4 * SECTOR
 

@@ -11,8 +11,8 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from quorate.storage.log_file import Kind, LogFile, Owner, read_log_file, rename_durably
-from quorate.storage.sectors import SECTOR
+from quorate.persistence.log_file import Kind, LogFile, Owner, read_log_file, rename_durably
+from quorate.persistence.sectors import SECTOR
 
 CONDITIONS_FILE: Final = "conditions.log"
 _KIND: Final = Kind("terms", SECTOR)

@@ -8,12 +8,12 @@ import msgspec
 import pytest
 
 from quorate.messages.rows import RowChanges
+from quorate.persistence import state
+from quorate.persistence.state import StateLog
+from quorate.persistence.state_entries import Leaf, Replay, Rows
 from quorate.redis.engine.values import Entry, EntryCodec
 from quorate.state import Shape, Table
 from quorate.state.table import Table as PythonTable
-from quorate.storage import state
-from quorate.storage.state import StateLog
-from quorate.storage.state_entries import Leaf, Replay, Rows
 from support.needs import needs_native
 
 pytestmark = needs_native

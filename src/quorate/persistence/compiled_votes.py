@@ -3,7 +3,7 @@
 On a fast disk a commit blocks, because handing it to a thread would take longer than the sync. On a slow disk a thread
 writes, and records that arrive meanwhile form its next commit.
 
-The files are those of `storage.votes`, which also reads them.
+The files are those of `persistence.votes`, which also reads them.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ import msgspec
 
 from quorate import native
 from quorate.messages.records import Record
-from quorate.storage.log_file import ROOM_BYTES, VOTES, Owner, encode_header
-from quorate.storage.patrol import Damage, Patrol
-from quorate.storage.segments import Stretch
-from quorate.storage.votes import NEW_FILE, VOTES_FILE
+from quorate.persistence.log_file import ROOM_BYTES, VOTES, Owner, encode_header
+from quorate.persistence.patrol import Damage, Patrol
+from quorate.persistence.segments import Stretch
+from quorate.persistence.votes import NEW_FILE, VOTES_FILE
 
 if TYPE_CHECKING or native.is_used:
     from quorate_native import VotesWriter

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from quorate.errors import ConfigurationError
-from quorate.storage import log_file, state
-from quorate.storage.log_file import Owner
-from quorate.storage.state import Leaves, StateLog
+from quorate.persistence import log_file, state
+from quorate.persistence.log_file import Owner
+from quorate.persistence.state import Leaves, StateLog
 
 ROOM = 4096
 

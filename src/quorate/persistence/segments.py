@@ -1,6 +1,6 @@
 """A log of commit groups in the reusable segments of one file. Pure: the bytes go to a `Medium`.
 
-Behind its header the file is a row of segments of one size. Groups (`storage.sectors`) fill one segment after the
+Behind its header the file is a row of segments of one size. Groups (`persistence.sectors`) fill one segment after the
 other, and may go on in the next. The next is the one that was filled longest ago if that is free, else a new one at
 the end. Nothing is erased, so there are *stale* sectors: whole, but of groups that nobody needs.
 
@@ -23,7 +23,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
-from quorate.storage.sectors import CUT_OFF, SECTOR, Contents, Sector, body_of, encode_group, group_size, read_sectors
+from quorate.persistence.sectors import (
+    CUT_OFF,
+    SECTOR,
+    Contents,
+    Sector,
+    body_of,
+    encode_group,
+    group_size,
+    read_sectors,
+)
 
 SPARE_SEGMENTS: Final = 4
 """Number of garbage segments tolerated before live records are copied forward."""
@@ -36,7 +45,7 @@ _OLDEST_BYTES: Final = 8
 
 
 class Medium(Protocol):
-    """A file of sectors: `storage.log_file.LogFile`, or a simulated one."""
+    """A file of sectors: `persistence.log_file.LogFile`, or a simulated one."""
 
     number: int
 

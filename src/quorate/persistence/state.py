@@ -20,13 +20,13 @@ import msgspec
 from quorate import native
 from quorate.messages.rows import Change
 from quorate.messages.tree import Path
-from quorate.storage.log_file import ROOM_BYTES, STATE, LogFile, LogReader, Owner, rename_durably
-from quorate.storage.patrol import Damage, Patrol
-from quorate.storage.sectors import Extent
-from quorate.storage.state_entries import Entry, History, Leaf, Rewind, Rows, Version, decode_entries
+from quorate.persistence.log_file import ROOM_BYTES, STATE, LogFile, LogReader, Owner, rename_durably
+from quorate.persistence.patrol import Damage, Patrol
+from quorate.persistence.sectors import Extent
+from quorate.persistence.state_entries import Entry, History, Leaf, Rewind, Rows, Version, decode_entries
 
 if TYPE_CHECKING or not native.is_used:
-    from quorate.storage.state_entries import Replay
+    from quorate.persistence.state_entries import Replay
 else:
     from quorate_native import Replay
 

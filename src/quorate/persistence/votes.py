@@ -12,10 +12,10 @@ import msgspec
 from quorate.host import system
 from quorate.host.folder_sync import sync_folder
 from quorate.messages.records import Record
-from quorate.storage.log_file import ROOM_BYTES, VOTES, LogFile, Owner, damaged, read_log_file, rename_durably
-from quorate.storage.patrol import Damage, Patrol
-from quorate.storage.placed_records import PlacedRecords, decode_group
-from quorate.storage.segments import Segments
+from quorate.persistence.log_file import ROOM_BYTES, VOTES, LogFile, Owner, damaged, read_log_file, rename_durably
+from quorate.persistence.patrol import Damage, Patrol
+from quorate.persistence.placed_records import PlacedRecords, decode_group
+from quorate.persistence.segments import Segments
 
 VOTES_FILE: Final = "votes.log"
 NEW_FILE: Final = "votes.new"

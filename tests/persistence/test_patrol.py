@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from quorate.messages.records import DecidedRecord
-from quorate.storage.log_file import VOTES, Owner
-from quorate.storage.patrol import Patrol
-from quorate.storage.sectors import SECTOR, decode_sector, encode_group, group_numbers
-from quorate.storage.state import Leaves, StateLog
-from quorate.storage.votes import FileJournal
+from quorate.persistence.log_file import VOTES, Owner
+from quorate.persistence.patrol import Patrol
+from quorate.persistence.sectors import SECTOR, decode_sector, encode_group, group_numbers
+from quorate.persistence.state import Leaves, StateLog
+from quorate.persistence.votes import FileJournal
 
 ROOM = 4096
 PIECE = 8192

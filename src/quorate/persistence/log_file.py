@@ -15,15 +15,23 @@ from zlib import crc32
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.host import system
 from quorate.host.folder_sync import sync_folder
-from quorate.storage.sectors import SECTOR, Extent, body_of, decode_sectors, encode_group, locate_groups, read_sectors
-from quorate.storage.segments import decode_segments
+from quorate.persistence.sectors import (
+    SECTOR,
+    Extent,
+    body_of,
+    decode_sectors,
+    encode_group,
+    locate_groups,
+    read_sectors,
+)
+from quorate.persistence.segments import decode_segments
 
 FORMAT: Final = 3
 """The version of the files. The magic, the version and the checksum stay where they are in all versions."""
 STATE_LOG_FORMAT: Final = 4
 """The version of `state-N.log`, which adds entries for changed rows to version 3."""
 _OLDEST_FORMAT: Final = 2
-"""The oldest readable format. Its vote log is append-only, without `storage.segments`.
+"""The oldest readable format. Its vote log is append-only, without `persistence.segments`.
 
 Format 1 predates the first release and has no access table in its checkpoints, so it is refused.
 """
@@ -57,7 +65,7 @@ class Owner(NamedTuple):
 
 
 class LogFile:
-    """A file that is open for writing: by `append`, or as the medium of `storage.segments`. After an OSError its
+    """A file that is open for writing: by `append`, or as the medium of `persistence.segments`. After an OSError its
     contents are not certain, and it must not be used any more."""
 
     def __init__(self, path: Path, kind: Kind, owner: Owner, place: int = 0, room: int = ROOM_BYTES) -> None:

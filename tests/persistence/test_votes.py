@@ -10,11 +10,11 @@ import pytest
 
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.messages.records import BatchRecord, DecidedRecord, Record
-from quorate.storage import log_file
-from quorate.storage.log_file import Owner
-from quorate.storage.memory import MemoryJournal
-from quorate.storage.sectors import SECTOR
-from quorate.storage.votes import VOTES_FILE, FileJournal
+from quorate.persistence import log_file
+from quorate.persistence.log_file import Owner
+from quorate.persistence.memory import MemoryJournal
+from quorate.persistence.sectors import SECTOR
+from quorate.persistence.votes import VOTES_FILE, FileJournal
 
 ROOM = 512
 A = b"a" * 32

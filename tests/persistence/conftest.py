@@ -20,7 +20,7 @@ from quorate.messages.records import (
     StableRecord,
     ViewRecord,
 )
-from quorate.storage.log_file import Owner
+from quorate.persistence.log_file import Owner
 
 
 @pytest.fixture

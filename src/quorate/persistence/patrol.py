@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from quorate.host import system
-from quorate.storage.log_file import Kind, check_header
-from quorate.storage.sectors import SECTOR, group_numbers
-from quorate.storage.segments import Stretch
+from quorate.persistence.log_file import Kind, check_header
+from quorate.persistence.sectors import SECTOR, group_numbers
+from quorate.persistence.segments import Stretch
 
 
 class Damage(NamedTuple):

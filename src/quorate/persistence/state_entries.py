@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from quorate.messages.rows import apply_rows
 from quorate.messages.tree import Path
-from quorate.storage.sectors import Extent
+from quorate.persistence.sectors import Extent
 
 _LEAF_TO_PENDING_RATIO: Final = 4
 """A leaf is rebuilt once its pending rows reach its size divided by this. That bounds memory and time per row."""
