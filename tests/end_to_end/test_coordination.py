@@ -11,7 +11,7 @@ from contextlib import ExitStack
 import pytest
 
 import quorate
-from quorate import blocking
+from quorate.batteries import blocking
 from quorate.client import awaits, clean_ups, steps
 from support.objects.coordination_model import Worker, judge
 from support.samples import short_and_long

@@ -267,7 +267,7 @@ def test_a_block_that_is_cancelled_while_its_answer_is_on_the_way_leaves_no_leas
 def test_a_child_that_is_forked_inside_a_block_does_not_release(cluster, monkeypatch):
     lock = cluster.open(quorate.Lock, "x")
     with lock:
-        monkeypatch.setattr("quorate.blocking.os", SimpleNamespace(getpid=lambda: -1))
+        monkeypatch.setattr("quorate.batteries.blocking.os", SimpleNamespace(getpid=lambda: -1))
     assert lock.available() == 0
 
 

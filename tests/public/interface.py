@@ -24,7 +24,7 @@ IN_THE_MANUAL = {
     "quorate.admin.members": "change_members change_settings move_member",
     "quorate.admin.watching": "Options",
     "quorate.batteries": "Grant Leader Taken",
-    "quorate.blocking": "Held.check Leased.hold",
+    "quorate.batteries.blocking": "Held.check Leased.hold",
     "quorate.files.client": "AsyncFiles AsyncFiles.bulk AsyncFiles.next_result AsyncFiles.run Files Files.run",
     "quorate.files.protocol.calls": "Call decode_answer encode_call",
     "quorate.files.protocol.operations": """

@@ -194,8 +194,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         ),
     },
     "__main__": {"cli"},
-    "blocking": {"client", "errors", "objects"},
-    "batteries": {"blocking", "client", "objects"},
+    "batteries": {"client", "objects"},
     "testing": {"auth", "batteries", "client", "config", "core", "errors", "messages", "objects", "proofs", "services"},
     "pytest_plugin": {"testing"},
     "__init__": {

@@ -64,7 +64,8 @@ class Cluster(Protocol):
 
 
 class InClient(NamedTuple):
-    """The blocking and async client-side versions of a method (`quorate.blocking`). Both take (proxy, *arguments)."""
+    """The blocking and async client-side versions of a method (`quorate.batteries.blocking`). Both take (proxy,
+    *arguments)."""
 
     blocking: Callable[..., Any]
     later: Callable[..., Awaitable[Any]]

@@ -1,7 +1,7 @@
 """Replicated classes that come with Quorate: `Dict`, `Set`, `Counter`, `Lock`, `Semaphore`, `Election` and `Queue`.
 
 Every service with replicated classes has them. `quorate up --service objects` serves them alone. What waits, and what
-renews a lease, runs in the client: see `quorate.blocking`.
+renews a lease, runs in the client: see `quorate.batteries.blocking`.
 
     with quorate.connect_sync("quorate-data/client") as cluster:
         prices = cluster.open(quorate.Dict[str, int], "prices")
@@ -25,7 +25,16 @@ from itertools import takewhile
 from typing import Generic, TypeVar
 
 import quorate
-from quorate.blocking import Leased, in_steps, of_client, or_else, sent_as, span_of, waits, without_last_parameter
+from quorate.batteries.blocking import (
+    Leased,
+    in_steps,
+    of_client,
+    or_else,
+    sent_as,
+    span_of,
+    waits,
+    without_last_parameter,
+)
 from quorate.client.steps import Steps
 from quorate.objects.coordination.deliveries import Delivering, has_expired, refuse_undeliverable
 from quorate.objects.coordination.leases import (
