@@ -194,7 +194,8 @@ MAY_IMPORT: dict[str, set[str]] = {
         ),
     },
     "__main__": {"cli"},
-    "batteries": {"client", "objects"},
+    "blocking": {"batteries"},
+    "batteries": {"errors", "client", "objects"},
     "testing": {"auth", "batteries", "client", "config", "core", "errors", "messages", "objects", "proofs", "services"},
     "pytest_plugin": {"testing"},
     "__init__": {
@@ -382,6 +383,7 @@ def test_the_folders_of_objects_are_layers() -> None:
 
 
 def test_few_modules_lie_loose() -> None:
+    assert len(list(SOURCE.glob("*.py"))) <= 10
     assert len(list((SOURCE / "objects").glob("*.py"))) <= 6
 
 
