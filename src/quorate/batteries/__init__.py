@@ -18,7 +18,7 @@ formats: a new field or public method in them would be answered differently by o
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import takewhile
@@ -36,15 +36,8 @@ from quorate.batteries.blocking import (
     without_last_parameter,
 )
 from quorate.client.steps import Steps
+from quorate.objects.coordination import leases
 from quorate.objects.coordination.deliveries import Delivering, has_expired, refuse_undeliverable
-from quorate.objects.coordination.leases import (
-    call_at_expiry,
-    has_grace,
-    is_abandoned,
-    is_running,
-    move_permit_timer,
-    permit_timer,
-)
 from quorate.objects.coordination.lock_queues import leave_queue, waiters_ahead
 from quorate.objects.declaration.classes import Token
 from quorate.objects.proxy.opened import AsStored, method_of, watched_as, without_types
@@ -254,20 +247,6 @@ class Grant:
     """When the lease expires, in the agreed time of the replicas."""
 
 
-def _is_from_before_a_restore(token: int) -> bool:
-    """Whether *token* predates a restore, so that the lost history may have granted a later one."""
-    return token < quorate.next_token(0)
-
-
-def _moved(
-    timer: int, when: datetime | None, method: Callable[[], None], set_timer: Callable[..., int] = call_at_expiry
-) -> int:
-    """Cancel *timer*, and set a new one for *when*. Return its number, or 0 if *when* is None."""
-    if timer:
-        quorate.cancel_call(timer)
-    return 0 if when is None else set_timer(when, method)
-
-
 @quorate.replicated
 class Lock(Leased):
     """A distributed lock. It is a lease: it expires unless it is renewed. Each grant has a fencing token. **The
@@ -307,7 +286,7 @@ class Lock(Leased):
         """Extend the lease to *seconds* from now. The token stays the same. Returns None if the lease has expired or
         was released."""
         until = quorate.now() + span_of(seconds)
-        if token != self.token or not self._is_held() or _is_from_before_a_restore(token):
+        if token != self.token or not self._is_held() or leases.predates_restore(token):
             return None
         self._end_at(until)
         return Grant(token, until)
@@ -319,18 +298,20 @@ class Lock(Leased):
         is_held = token == self.token and self._is_held()
         if is_held:
             self._end_at(None)
-        return is_held and not _is_from_before_a_restore(token)
+        return is_held and not leases.predates_restore(token)
 
     @quorate.reads
     def available(self) -> int:
         """1 if the lock is free, and 0 if it is held or kept for a waiter."""
-        return 0 if (self.timer and not is_abandoned(self.token)) or self._is_held() or waiters_ahead(self) else 1
+        return (
+            0 if (self.timer and not leases.is_abandoned(self.token)) or self._is_held() or waiters_ahead(self) else 1
+        )
 
     def _is_held(self) -> bool:
-        return self.until is not None and is_running(self.token, self.until, self.timer)
+        return self.until is not None and leases.is_running(self.token, self.until, self.timer)
 
     def _end_at(self, until: datetime | None) -> None:
-        self.until, self.timer = until, _moved(self.timer, until, self._expire)
+        self.until, self.timer = until, leases.move_timer(self.timer, until, self._expire)
 
     def _expire(self) -> None:
         self.until, self.timer = None, 0
@@ -368,17 +349,17 @@ class Semaphore(Leased):
         leave_queue(self)
         self.token = quorate.next_token(self.token)
         self.taken[self.token] = until + time_offset()
-        move_permit_timer(self, self.token, until, self._expire)
+        leases.move_permit_timer(self, self.token, until, self._expire)
         self._expire()
         return Grant(self.token, until)
 
     def renew(self, token: int, seconds: float) -> Grant | None:
         """Extend the lease of a permit to *seconds* from now. Returns None if it has expired or was released."""
         until = quorate.now() + span_of(seconds)
-        if token not in self._held() or _is_from_before_a_restore(token):
+        if token not in self._held() or leases.predates_restore(token):
             return None
         self.taken[token] = until + time_offset()
-        move_permit_timer(self, token, until, self._expire)
+        leases.move_permit_timer(self, token, until, self._expire)
         self._expire()
         return Grant(token, until)
 
@@ -388,22 +369,22 @@ class Semaphore(Leased):
             return False
         was_held = token in self._held()
         del self.taken[token]
-        move_permit_timer(self, token, None, self._expire)
+        leases.move_permit_timer(self, token, None, self._expire)
         self._expire()
-        return was_held and not _is_from_before_a_restore(token)
+        return was_held and not leases.predates_restore(token)
 
     @quorate.reads
     def available(self) -> int:
         """How many permits are free, and not kept for waiters."""
         held = self._held() if self.taken and not self.timer else self.taken  # a read of the time would be ordered
-        return max(0, self.places - sum(not is_abandoned(token) for token in held) - waiters_ahead(self))
+        return max(0, self.places - sum(not leases.is_abandoned(token) for token in held) - waiters_ahead(self))
 
     def _held(self) -> dict[int, datetime]:
         now = quorate.now() + time_offset()  # monotonic, because before format 5 permits have no timers
         return {
             token: until
             for token, until in self.taken.items()
-            if (now < until or has_grace(permit_timer(self, token))) and not is_abandoned(token)
+            if (now < until or leases.has_grace(leases.permit_timer(self, token))) and not leases.is_abandoned(token)
         }
 
     def _expire(self) -> None:
@@ -411,7 +392,7 @@ class Semaphore(Leased):
         self.taken = self._held()
         now, offset = quorate.now(), time_offset()
         first = min((until - offset for until in self.taken.values() if now + offset < until), default=None)
-        self.timer = _moved(self.timer, first, self._expire, quorate.call_at)
+        self.timer = leases.move_timer(self.timer, first, self._expire, quorate.call_at)
 
 
 @dataclass(frozen=True)
@@ -441,13 +422,13 @@ class Election:
         """Make *name* the leader for *seconds*, or renew its lease, unless another one leads. Returns the present
         leader: compare its name with yours. Each candidate needs a name of its own."""
         until, present = quorate.now() + span_of(seconds), self._present()
-        if present is None or _is_from_before_a_restore(self.terms):
+        if present is None or leases.predates_restore(self.terms):
             self.terms = quorate.next_token(self.terms)
         if present is not None and present.name != name:
             name, until = present.name, present.until
         leader = Leader(name, self.terms, until)
         if leader != self.leader or not self.timer:
-            self.leader, self.timer = leader, _moved(self.timer, until, self._expire)
+            self.leader, self.timer = leader, leases.move_timer(self.timer, until, self._expire)
         return leader
 
     def resign(self, name: str) -> bool:
@@ -456,14 +437,14 @@ class Election:
         if present is None or present.name != name:
             return False
         self._expire()
-        return not _is_from_before_a_restore(self.terms)
+        return not leases.predates_restore(self.terms)
 
     def _present(self) -> Leader | None:
-        is_led = self.leader is not None and is_running(self.leader.term, self.leader.until, self.timer)
+        is_led = self.leader is not None and leases.is_running(self.leader.term, self.leader.until, self.timer)
         return self.leader if is_led else None
 
     def _expire(self) -> None:
-        self.leader, self.timer = None, _moved(self.timer, None, self._expire)
+        self.leader, self.timer = None, leases.move_timer(self.timer, None, self._expire)
 
 
 @dataclass
@@ -527,7 +508,7 @@ class Queue(Delivering, Generic[T]):
         is_restored = item_id < quorate.next_token(0)  # then the lost history may have delivered it
         number = self._next_number() if self.retried.pop(item_id, False) or tries or is_restored else item_id
         taken = self.hidden[number] = Taken(number, item, tries + 1, until, item_id)
-        self.timers[number] = call_at_expiry(until, self._bring_back, number)
+        self.timers[number] = leases.call_at_expiry(until, self._bring_back, number)
         return taken
 
     def done(self, number: int) -> bool:
@@ -559,7 +540,7 @@ class Queue(Delivering, Generic[T]):
     @quorate.reads
     def available(self) -> int:
         """How many items wait."""
-        abandoned = takewhile(lambda taken: is_abandoned(taken.number), self.hidden.values())
+        abandoned = takewhile(lambda taken: leases.is_abandoned(taken.number), self.hidden.values())
         back = {taken.number: taken.tries for taken in (*abandoned, *self._late_without_timer())}
         return len(self.waiting) + sum(tries < self.tries_max for tries in back.values())
 
@@ -605,7 +586,7 @@ class Queue(Delivering, Generic[T]):
             for taken in self._late_without_timer():
                 self._bring_back(taken.number)
             self.returns = None
-        while (oldest := next(iter(self.hidden.values()), None)) is not None and is_abandoned(oldest.number):
+        while (oldest := next(iter(self.hidden.values()), None)) is not None and leases.is_abandoned(oldest.number):
             self._bring_back(oldest.number)
         if oldest is not None and has_expired(self, oldest):
             self._bring_back(oldest.number)

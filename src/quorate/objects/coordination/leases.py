@@ -1,4 +1,4 @@
-"""The timers that end the leases of the ready-made classes. From state format 5 on they follow `lease_grace`.
+"""The timers that end the leases of the ready-made classes. From state format 5 on they follow `locks.lease_grace`.
 
 State format 3 has frozen the fields of these classes, so a grace period is stored with the timer.
 """
@@ -14,7 +14,7 @@ from quorate.locks import lease_grace
 from quorate.objects.coordination.lock_queues import Queued, row_of
 from quorate.objects.rows import Rows, encode
 from quorate.objects.storage import timers
-from quorate.objects.surroundings import call_at, cancel_call, current_surroundings, now
+from quorate.objects.surroundings import call_at, cancel_call, current_surroundings, next_token, now
 
 ABANDONED: Final = b"\0abandoned tokens"
 """Key of the token up to which leases belong to clients of another cluster. Only a private copy has this row."""
@@ -28,6 +28,20 @@ def call_at_expiry(until: datetime, method: Callable[..., None], *arguments: Any
     number = call_at(check if check > now() else until, method, *arguments)
     timers.mark_lease(rows, number, time + (until - now()) // timedelta(microseconds=1), alias)
     return number
+
+
+def move_timer(
+    timer: int, when: datetime | None, method: Callable[[], None], set_timer: Callable[..., int] = call_at_expiry
+) -> int:
+    """Cancel *timer*, and set a new one for *when*. Return its number, or 0 if *when* is None."""
+    if timer:
+        cancel_call(timer)
+    return 0 if when is None else set_timer(when, method)
+
+
+def predates_restore(token: int) -> bool:
+    """Whether *token* predates a restore, so that the lost history may have granted a later one."""
+    return token < next_token(0)
 
 
 def has_grace(timer: int) -> bool:
