@@ -23,6 +23,7 @@ class Caller:
     def __init__(self, gateway):
         self.socket = socket.create_connection(("127.0.0.1", gateway.port), timeout=scaled(20))
         self._lines = self.socket.makefile()
+        self._between_turns = gateway.call
         number = int(self.ask("CLIENT ID")[1:])
         self.served = gateway.call(lambda: gateway.server._clients[number])
 
@@ -42,7 +43,7 @@ class Caller:
 
     def give_up(self, text, *, with_reset=False):
         self.send(text)
-        eventually(lambda: self.served._connection.is_waiting, "the wait")
+        eventually(lambda: self._between_turns(lambda: self.served._connection.is_waiting), "the wait")
         time.sleep(2 * STALLED)
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", with_reset, 0))
         self.close()
@@ -134,6 +135,12 @@ def test_many_refusals_all_arrive(gateway, connect, monkeypatch):
     monkeypatch.setattr(connection, "OUTPUT_BYTES_MAX", 200)
     connect().give_up(sent := ";".join(["INCR n"] * 9))
     assert connect().ask(sent).split() == ["-TIMEOUT"] * 9
+
+
+def test_the_close_behind_a_long_pipeline_is_seen(gateway, connect):
+    write = "APPEND log " + "x" * 10_000
+    connect().give_up(";".join([write] * 300))
+    assert connect().ask(write) == "-TIMEOUT"
 
 
 def test_a_copy_behind_a_command_that_waits_is_refused_in_its_turn(gateway, connect):

@@ -171,12 +171,13 @@ def test_a_client_that_sends_too_far_ahead_is_not_read() -> None:
     run(scenario)
 
 
-def test_a_large_command_behind_an_outstanding_one_is_read_to_its_end() -> None:
+def test_a_large_command_behind_an_outstanding_one_is_read_to_its_end(monkeypatch: pytest.MonkeyPatch) -> None:
     """What is buffered of it exceeds what a client may send ahead, but it must be read to be of use."""
+    monkeypatch.setattr("quorate.redis.gateway.client.BUFFERED_BYTES_MAX", ahead := 512 * 1024)
 
     async def scenario(invoker: Manual, server: RespServer, connect: Any) -> None:
         reader, writer = await connect()
-        large = encode_command([b"SET", b"key", b"x" * (3 * BUFFERED_BYTES_MAX)])
+        large = encode_command([b"SET", b"key", b"x" * (3 * ahead)])
         writer.write(SET)
         _, answer = await invoker.next()
         writer.write(large)

@@ -84,7 +84,8 @@ def test_a_pop_is_awaited_beyond_the_time_out_since_it_may_still_be_executed(gat
     assert other.blpop(["jobs"]) == (b"jobs", b"job")
 
 
-def test_a_blocked_worker_is_seen_to_leave_behind_a_long_pipeline(gateway):
+def test_a_blocked_worker_is_seen_to_leave_behind_a_long_pipeline(gateway, monkeypatch):
+    monkeypatch.setattr(client, "BUFFERED_BYTES_MAX", 512 * 1024)  # less than the largest command here
     other = redis.Redis(port=gateway.port)
     with connect(gateway, b"BLPOP jobs 0\r\n") as worker:
         until(lambda: other.info()["blocked_clients"])

@@ -41,8 +41,11 @@ HALF_CLOSED_SECONDS: Final = 0.2
 
 A time limit is needed because, behind a proxy, a client that is still reading looks the same as one that gave up.
 """
-BUFFERED_BYTES_MAX: Final = 512 * 1024
-"""Maximum input buffered while a client's operation is in progress. Beyond it, reading pauses until the reply."""
+BUFFERED_BYTES_MAX: Final = 4 << 20
+"""Maximum input buffered while a client's operation is in progress. Beyond it, reading pauses until the reply.
+
+A close is seen only after all input, so this is also the longest pipeline whose copy can be refused (`abandoned`).
+"""
 PUSHED_BYTES_MAX: Final = 32 << 20
 """Maximum unsent output for a subscriber. Beyond it, the connection is closed, as in redis-server."""
 _TOO_MANY_CLIENTS: Final = replies.error(b"ERR max number of clients reached")
