@@ -93,7 +93,8 @@ def test_the_clients_certificate_is_named_if_the_replicas_refuse_it(cluster: Clu
 
 def test_a_link_that_is_down_for_a_certificate_is_not_blamed_on_a_firewall(cluster: ClusterFolder) -> None:
     answers = cut(answers_of(4), (2, 3))
-    answers[3]["links"]["2"] = str(_refusal_of(not_verified(FOREIGN)))
+    answers[3]["links"]["2"] = text = str(_refusal_of(not_verified(FOREIGN)))
+    answers[3]["codes"] = {text: "certificate_invalid"}
     assert "firewall" not in denied(cluster, answers)["links"]
 
 

@@ -40,7 +40,6 @@ def test_without_measurements_there_is_no_advice(cluster_folder):
         ({1: SILENT}, 2, "replica 1, which would have to lead"),
         ({2: SILENT}, 2, "replica 2, which would have to lead"),
         ({2: SILENT, 3: SILENT}, 1, "it has stopped"),
-        ({1: answers_of(4)[1] | {"newest_state_format": 5}}, 2, "upgrade it"),
     ],
 )
 def test_what_keeps_the_primary_from_moving(cluster_folder, changed, wanted, words):

@@ -115,10 +115,10 @@ def test_a_liars_false_does_not_pass_for_zero(cluster_folder):
 @pytest.mark.parametrize(
     ("more", "code"),
     [
-        ({}, Code.STORAGE_DAMAGED),
+        ({"codes": {"STORAGE: x": "storage_damaged"}}, Code.STORAGE_DAMAGED),
         ({"codes": {}}, Code.OTHER),
         ({"codes": {"STORAGE: x": "of_a_later_release"}}, Code.OTHER),
     ],
 )
-def test_wording_counts_only_in_a_report_without_codes(more, code):
+def test_a_code_counts_and_not_the_wording(more, code):
     assert read_report({"incidents": {"STORAGE: x": 1}, **more}).code_of("STORAGE: x") is code
