@@ -4,7 +4,8 @@ import pytest
 import tomli_w
 from msgspec.structs import replace
 
-from quorate.cli import founding, rolling
+from quorate.admin.rolling import check_restart
+from quorate.cli import founding
 from quorate.cli.init import addresses_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import load_member
@@ -45,4 +46,4 @@ def test_a_host_from_a_file_forges_no_output_and_no_option(cluster_folder, tmp_p
     founding.show(configuration, as_json=False)
     assert capsys.readouterr().out.count("\n  approvals") == 1
     with pytest.raises(ConfigurationError, match="not a valid name or address"):
-        rolling._check(configuration, ["ssh", "{host}", "restart", "{n}"], [])
+        check_restart(configuration, ["ssh", "{host}", "restart", "{n}"], [])
