@@ -12,11 +12,13 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.cli.gateway import _limits, check_exposure, follow_passwords, other_users, read_password
+from quorate.cli.gateway import other_users
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
 from quorate.folders.folder import ClusterFolder, create_client, create_cluster
+from quorate.gateways.passwords import check_exposure, read_password
 from quorate.redis.gateway import User
+from quorate.redis.gateway.serving import follow_passwords, limits_of
 from quorate.redis.gateway.users import DEFAULT, Users
 from quorate.services.registry import SHORT_NAMES
 from quorate.text.address import Address
@@ -36,7 +38,7 @@ def test_the_help_shows_an_example() -> None:
 
 
 def test_large_values_work_before_the_cluster_has_answered(cluster_folder: ClusterFolder) -> None:
-    assert _limits(cluster_folder.configuration, 1.0).scan.argument_bytes == 64 << 20
+    assert limits_of(cluster_folder.configuration, 1.0).scan.argument_bytes == 64 << 20
 
 
 def test_a_taken_address_names_the_option(cluster_folder: ClusterFolder) -> None:

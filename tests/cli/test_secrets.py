@@ -21,11 +21,11 @@ from quorate.auth.certificates import (
     write_certificate,
 )
 from quorate.auth.keyfile import PASSPHRASE_FILE_VARIABLE, PASSPHRASE_VARIABLE, read_passphrase, read_seed
-from quorate.cli.gateway import password_path, read_password
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder, create_client, create_cluster, load_client
+from quorate.gateways.passwords import password_path, read_password
 from quorate.monitor.survey import days_until
 from quorate.net.tls import credentials_of
 from support.needs import need_root

@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 
 from quorate.cli.common.archives import parse_time
 from quorate.cli.common.options import Seconds
-from quorate.cli.gateway import read_password
 from quorate.cli.settings import parse_setting
 from quorate.errors import ConfigurationError
+from quorate.gateways.passwords import read_password
 
 
 def microseconds(time: datetime) -> int:

@@ -13,9 +13,9 @@ import click
 import pytest
 import yaml
 
-from quorate.cli.gateway import read_password
 from quorate.cli.main import cli
 from quorate.folders.folder import load_client, load_replica
+from quorate.gateways.passwords import read_password
 from support.needs import need_root, unavailable
 
 ROOT = Path(__file__).parents[2]

@@ -128,9 +128,12 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("admin", "batteries", "lab.relay", "messages", "native", "services", "persistence", "store"),
     },
     # Outermost: nothing but the command line imports them.
-    "gateways": set(),
+    "gateways": {"auth", "errors", "folders", "services.registry"},
     "http": {"batteries", "client", "errors", "gateways", "objects"},
-    "redis.gateway": {"client", "config", "errors", "folders", "gateways", "messages", "native", "redis.engine"},
+    "redis.gateway": {
+        *("client", "config", "core", "errors", "folders", "gateways", "messages", "native", "redis.engine"),
+        "services.registry",
+    },
     "redis.text": {"errors"},
     "redis.tools": {"messages", "redis.engine", "redis.text", "services"},
     "redis.lab": {"admin", "client", "errors", "lab.attack", "lab.chaos", "lab.sim", "redis.engine", "redis.tools"},
@@ -240,6 +243,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "proofs": {*CORE_PORTS, "attestation", "new_view"},
     "admin": {*CORE_PORTS, "agreed_time"},
     "cli": CORE_PORTS,
+    "redis.gateway": CORE_PORTS,
     "monitor": {*CORE_PORTS, "agreed_time"},
     "backup": {
         *CORE_PORTS,

@@ -20,16 +20,9 @@ from quorate.cli.common.native_notice import log_if_native_is_missing
 from quorate.cli.common.options import Seconds, log_level_option, plaintext_option
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.startup import Startup, transient_errors_as_failures, wait_option
-from quorate.cli.gateway import (
-    PASSWORD_SECONDS,
-    announce,
-    check_exposure,
-    follow_certificate,
-    follow_password,
-    how_to_make,
-    read_password,
-)
+from quorate.cli.gateway import announce, follow_certificate
 from quorate.errors import ConfigurationError
+from quorate.gateways.passwords import PASSWORD_SECONDS, check_exposure, follow_password, how_to_make, read_password
 from quorate.host.system import allow_open_files
 from quorate.local.addresses import LOOPBACK
 from quorate.runtime.telemetry import configure_logging

@@ -324,7 +324,7 @@ def _guard(listener: Listener, client: Path, allow_plaintext: bool) -> Listener:
     secret_file, address = listener.gateway.secret_file, Address(listener.host, listener.port)
     if secret_file is None or is_loopback(address.host):
         return listener
-    from quorate.cli.gateway import check_exposure
+    from quorate.gateways.passwords import check_exposure
 
     check_exposure(address, client, secret_file, has_tls=False, allow_plaintext=allow_plaintext)
     return listener._replace(options=("--allow-plaintext",))
