@@ -16,10 +16,11 @@ from click.testing import CliRunner
 from quorate.cli.main import cli
 from quorate.errors import ConfigurationError
 from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
-from quorate.lab.page.experiment import Experiment, Injection, decode_experiment, run_experiment
+from quorate.lab.page.experiment import Experiment, Injection, Stage, decode_experiment, record, run_experiment
 from quorate.lab.page.lies import describe_lies
 from quorate.lab.page.routes import routes_of
 from quorate.lab.page.server import PageServer
+from quorate.lab.sim.plan import decode_plan
 
 STATIC = Path(__file__).parents[3] / "src/quorate/lab/page/static"
 
@@ -114,6 +115,45 @@ def test_whoever_is_dead_cut_off_or_stands_still_comes_back() -> None:
         events = run(Injection(30_000, what, 1, 70_000), end=300_000)  # type: ignore[arg-type]
         numbers = [line["sequence_number"] for line in events if line.get("e") == "executed" and line["by"] == 1]
         assert max(numbers) >= 15, what
+
+
+@pytest.mark.parametrize("how", ["silent-primary", "forge-requests", "wrong-numbers", "wrong-time", "bad-batches"])
+def test_a_primary_that_was_told_to_lie_spoils_its_very_next_proposal(how: str) -> None:
+    for seed in range(8):
+        lines = run(Injection(30_000, "lie", 0, how=how), seed=seed, end=45_000)
+        proposed = [line for line in lines if line.get("m") == "PRE-PREPARE" and line["t"] > 30_000]
+        honest = next(
+            line for line in run(seed=seed, end=45_000) if line.get("m") == "PRE-PREPARE" and line["t"] > 30_000
+        )
+        fields = ("v", "n", "r", "time", "size")
+        if how == "silent-primary":
+            assert proposed == [], seed
+        elif how != "bad-batches":
+            assert [proposed[0].get(field) for field in fields] != [honest.get(field) for field in fields], seed
+        else:
+            assert not [line for line in lines if line.get("e") == "prepared" and line["t"] > 30_000], seed
+
+
+def test_a_replica_that_was_told_to_answer_wrongly_does_so_every_time() -> None:
+    for seed in range(4):
+        lines = run(Injection(30_000, "lie", 2, how="wrong-replies"), seed=seed, end=70_000)
+        replies = [line for line in lines if line.get("m") == "REPLY" and line["t"] > 30_000]
+        lied = [line["text"] for line in replies if line["from"] == 2]
+        assert lied == [["wrong"]] * len(lied) != []
+
+
+def test_a_saved_plan_says_whether_its_liars_are_eager() -> None:
+    """So `quorate sim --replay` repeats a run of the page, and a plan without the field draws as a campaign does."""
+
+    def proposals(plan: dict[str, Any]) -> int:
+        lines: list[bytes] = []
+        record(Stage(decode_plan(json.dumps(plan).encode())), 70_000, lines.append)
+        return sum(line.get("m") == "PRE-PREPARE" and line["t"] > 30_000 for line in map(json.loads, lines))
+
+    plan = run(Injection(30_000, "lie", 0, how="silent-primary"), end=1)[0]["plan"]
+    assert proposals(plan) == 0
+    del plan["eager_liars"]
+    assert proposals(plan) > 0
 
 
 def test_every_lie_has_a_sentence_that_anybody_understands() -> None:

@@ -78,10 +78,17 @@ def run_file(experiment):
     return b"".join(lines).decode()
 
 
-def play(page, link, experiment, moments=MOMENTS):
+def drawn_run_file(experiment):
+    """Its liars draw when and how to lie, as in a recording of `quorate sim`."""
+    lines = []
+    record(Stage(replace(plan_of(experiment), eager_liars=False)), experiment.end, lines.append)
+    return b"".join(lines).decode()
+
+
+def play(page, link, experiment, moments=MOMENTS, file_of=run_file):
     if not page.url.endswith("/watch"):
         open_at(page, link, "/watch")
-    page.evaluate(PLAY, run_file(experiment))
+    page.evaluate(PLAY, file_of(experiment))
     judge, seen = judge_the_page(page, moments)
     for sight in seen["sights"]:
         past = [caption["text"] for caption in seen["told"] if caption["t"] <= sight["now"]]
@@ -147,7 +154,7 @@ HARD = {
 @pytest.mark.parametrize("name", HARD)
 def test_the_panel_says_what_became_of_a_lie(page, link, name):
     deeds, end, words = HARD[name]
-    play(page, link, Experiment(end=end, deeds=deeds), 2)
+    play(page, link, Experiment(end=end, deeds=deeds), 2, drawn_run_file)
     assert words in text_of(page, "#findings")
     assert page.locator(".ballot rect.fooled").count() == (name == "a false answer")
 
@@ -259,7 +266,7 @@ def test_a_recording_names_the_replicas_that_an_attacker_took_over(page, link):
 @pytest.mark.parametrize("liars", [((1, 30_000), (2, 30_000)), ((2, 23_670), (3, 24_308))])
 def test_a_false_error_that_a_client_believes_is_a_false_result(page, link, liars):
     deeds = tuple(Injection(at, "lie", who, how="wrong-replies") for who, at in liars)
-    judge, _ = play(page, link, Experiment(clients=2, end=430_000, deeds=deeds), 1)
+    judge, _ = play(page, link, Experiment(clients=2, end=430_000, deeds=deeds), 1, drawn_run_file)
     failures = {say["t"] for say in judge.says if say["text"].startswith("fails")}
     assert failures & set(page.evaluate("lab.run.accepted.filter(({ isFalse }) => isFalse).map(({ t }) => t)"))
     assert "accepts a false result" in text_of(page, "#findings")

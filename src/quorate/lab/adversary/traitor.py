@@ -7,7 +7,7 @@ pure: the time and the random generator are passed in.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Protocol, TypeVar
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import ClusterConfiguration
@@ -19,6 +19,8 @@ from quorate.messages.protocol import Message, ViewChange
 
 if TYPE_CHECKING:
     from random import Random
+
+T = TypeVar("T")
 
 MAC_BYTES = 16
 RIVALS_MAX = 1024
@@ -57,7 +59,10 @@ class Rivals(NamedTuple):
 class Conspiracy:
     """Keys and observations shared by a simulation's Byzantine replicas and clients."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_eager: bool = False) -> None:
+        self.is_eager = is_eager
+        """Whether strategies lie at once and at every occasion, for a person who has chosen the lie and watches it.
+        Otherwise they draw when to hold back, which explores more runs."""
         self.authenticators: dict[int, Authenticator] = {}
         """The keys of the traitors, by replica."""
         self.stolen: dict[int, Authenticator] = {}
@@ -72,6 +77,10 @@ class Conspiracy:
         """The conflicting digests that the traitors proposed, by (view, sequence number)."""
         self.requests: list[bytes] = []
         """Frames of requests that a traitor has seen, for lying clients and for replays."""
+
+    def holds_back(self, random: Random, chance: float) -> bool:
+        """Draw whether a strategy lets an occasion to lie pass."""
+        return random.random() < chance and not self.is_eager
 
     def lose(self, replica: int) -> None:
         """Record that the attacker no longer controls *replica*, and keep its old session keys as stolen."""
@@ -122,6 +131,10 @@ class Tools:
         self.conspiracy = conspiracy
         self.peers = [peer for peer in range(self.quorums.replica_count) if peer != replica_id]
         conspiracy.authenticators[replica_id] = authenticator
+
+    def choose(self, choices: Sequence[T], eager: T) -> T:
+        """Draw one of the *choices*. An eager liar takes *eager*."""
+        return eager if self.conspiracy.is_eager else self.random.choice(choices)
 
     def is_primary(self, view: int) -> bool:
         """Whether the traitor is the primary of *view*."""

@@ -130,6 +130,7 @@ def plan_of(experiment: Experiment) -> Plan:
         turns=(400,) * count,
         faults=tuple(_fault(deed, count) for deed in _merged(experiment.deeds) if deed.what != "recover"),
         safety=NEVER,
+        eager_liars=True,
     )
 
 

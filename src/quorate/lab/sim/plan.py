@@ -359,6 +359,8 @@ class Plan(Struct, frozen=True):
     """The batches that all replicas skip, as after `quorate skip`."""
     time_resets: tuple[int, ...] = ()
     """Times at which the first client, as administrator, runs `quorate reset-time`."""
+    eager_liars: bool = False
+    """Whether liars lie at once, as on the lab page, and do not draw when to hold back."""
 
 
 def time_to_heal(settings: Settings, replicas: int) -> int:

@@ -155,7 +155,7 @@ class World:
         self._cluster = cluster_of(plan)
         self._frame_bytes_max = frame_bytes_max_of(self._cluster.configuration)
         self._liars = {traitor.replica: traitor.strategies for traitor in plan.traitors}
-        self._conspiracy = Conspiracy()
+        self._conspiracy = Conspiracy(plan.eager_liars)
         self._sample = sampler_of(plan.service) if plan.service else None
         self._known_frames: dict[bytes, Opened] = {}
         self.judge = self._make_judge()

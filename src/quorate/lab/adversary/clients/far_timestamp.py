@@ -18,7 +18,7 @@ class FarTimestamp(LiarStrategy):
     def sends(self, sent: SendRequest, now: int) -> Sequence[SendRequest]:
         """Sometimes precede the request with a copy that has an extreme timestamp."""
         request = request_of(sent.frame)
-        if request is None or self.tools.random.random() < 0.5:
+        if request is None or self.tools.conspiracy.holds_back(self.tools.random, 0.5):
             return (sent,)
         timestamp = self.tools.random.choice((2**63 - 1, 2**62, 0, request.timestamp + 1000))
         other = self.tools.authenticator.seal(replace(request, timestamp=timestamp))

@@ -16,12 +16,13 @@ class Amnesia:
         self._make = make
         self._tools = tools
         self._process: Process = make()
-        self._patience = tools.random.choice((20, 100, 400))
+        self._patience = tools.choose((20, 100, 400), eager=20)
+        self._is_due = tools.conspiracy.is_eager
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
         """Pass the message to the wrapped replica. Occasionally, replace the replica with an empty one first."""
-        if self._tools.random.randrange(self._patience) == 0:
-            self._process = self._make()
+        if self._is_due or self._tools.random.randrange(self._patience) == 0:
+            self._process, self._is_due = self._make(), False
         self._process.receive(opened, now, wall)
 
     def settle(self, now: int, wall: int) -> list[Effect]:

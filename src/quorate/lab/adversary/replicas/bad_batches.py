@@ -20,7 +20,7 @@ class BadBatches(BatchForger):
         tools = self.tools
         data = encode_batch(batch)
         huge = tuple(batch.requests * (1 + 300 // max(1, len(batch.requests))))[:1024]
-        match tools.random.randrange(8):
+        match tools.random.randrange(6 if tools.conspiracy.is_eager else 8):
             case 0:
                 return (tools.broadcast(message),)
             case 1:

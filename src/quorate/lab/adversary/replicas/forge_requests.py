@@ -20,7 +20,7 @@ class ForgeRequests(BatchForger):
 
     def forge(self, effect: Broadcast, message: PrePrepare, batch: Batch) -> Sequence[Effect]:
         """Sometimes replace one request of the batch with a forgery."""
-        if not batch.requests or self.tools.random.random() < 0.5:
+        if not batch.requests or self.tools.conspiracy.holds_back(self.tools.random, 0.5):
             return (effect,)
         at = self.tools.random.randrange(len(batch.requests))
         forged = self._forged(batch.requests[at])
@@ -38,6 +38,6 @@ class ForgeRequests(BatchForger):
         altered = replace(
             request,
             operations=(b"write k0 forged", *request.operations[1:]),
-            timestamp=request.timestamp + self.tools.random.choice((0, 0, 1)),
+            timestamp=request.timestamp + self.tools.choose((0, 0, 1), eager=1),
         )
         return encode_envelope(Envelope(encode(altered), envelope.authentication))

@@ -67,7 +67,7 @@ class Improvise(Strategy):
             return (effect,) if self._passes_on or not hasattr(effect.message, "replica") else ()
         said, habit = Said(effect.message, attachments_of(effect.frame)), self._habit_for(type(effect.message))
         self._variants.remember(said)
-        if self._random.random() >= habit.share:
+        if self._random.random() >= habit.share and not self.tools.conspiracy.is_eager:
             return (effect,)
         versions = [self._changed(said, habit)] if self._changes else self._versions(said)
         self._random.shuffle(versions)

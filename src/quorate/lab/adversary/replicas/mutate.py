@@ -23,7 +23,7 @@ class Mutate(Strategy):
 
     def __init__(self, tools: Tools) -> None:
         super().__init__(tools)
-        self._share = tools.random.choice((0.05, 0.3, 1.0))
+        self._share = tools.choose((0.05, 0.3, 1.0), eager=1.0)
         self._earlier: dict[tuple[str, str], Any] = {}
         """An earlier value of each field."""
 
@@ -35,7 +35,9 @@ class Mutate(Strategy):
             return (effect,)
         if self.tools.random.random() >= self._share:
             return (effect,)
-        message = self._mutated(effect.message)
+        tries = (self._mutated(effect.message) for _ in range(20))  # a drawn change may be none
+        is_eager = self.tools.conspiracy.is_eager
+        message = next((each for each in tries if not is_eager or each not in (None, effect.message)), None)
         if message is None:
             return (effect,)
         attachments = attachments_of(effect.frame)

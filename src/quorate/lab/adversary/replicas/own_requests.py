@@ -27,7 +27,7 @@ class OwnRequests(BatchForger):
         message = opened.message
         if isinstance(message, Request):
             self._seen[message.client] = message
-            if self.tools.random.random() < 0.3:
+            if self.tools.random.random() < 0.3 or self.tools.conspiracy.is_eager:
                 made, frame = self._make(now)
                 self._made += self.tools.send_each(self.tools.peers, made, frame)
         return opened
@@ -40,7 +40,7 @@ class OwnRequests(BatchForger):
     def forge(self, effect: Broadcast, message: PrePrepare, batch: Batch) -> Sequence[Effect]:
         """Add up to two fabricated requests to the batch."""
         random, room = self.tools.random, self.tools.settings.batch_requests_max - len(batch.requests)
-        made = [self._make(batch.time)[1] for _ in range(min(random.randrange(3), room))]
+        made = [self._make(batch.time)[1] for _ in range(min(self.tools.choose(range(3), eager=1), room))]
         if not made:
             return (effect,)
         requests = [*batch.requests, *made]

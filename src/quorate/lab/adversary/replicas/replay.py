@@ -32,7 +32,7 @@ class Replay(Strategy):
             return (effect,)
         if isinstance(effect, Broadcast):
             self._keep(effect.message, effect.frame)
-        if not self._heard or self.tools.random.random() < 0.7:
+        if not self._heard or self.tools.conspiracy.holds_back(self.tools.random, 0.7):
             return (effect,)
         message, frame = self.tools.random.choice(self._heard)
         return (effect, Send(self.tools.random.choice(self.tools.peers), message, frame))

@@ -36,7 +36,7 @@ class ReplaySigned(Strategy):
             if isinstance(effect.message, Checkpoint) and tools.is_own(effect.message):
                 self._vouch_falsely(effect.message)
         past = tools.conspiracy.signed
-        if not past or tools.random.random() < 0.7:
+        if not past or tools.conspiracy.holds_back(tools.random, 0.7):
             return (effect,)
         return (effect, *(Broadcast(*tools.random.choice(past)) for _ in range(3)))
 

@@ -16,7 +16,7 @@ class SilentPrimary(Strategy):
 
     def __init__(self, tools: Tools) -> None:
         super().__init__(tools)
-        self._stops_after = tools.random.choice((0, 0, 1, 5, 20))
+        self._stops_after = tools.choose((0, 0, 1, 5, 20), eager=0)
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:
         """Drop our PRE-PREPAREs above the chosen sequence number."""

@@ -45,7 +45,7 @@ class StaleAnswers(Strategy):
             if answer is not None:
                 self._remember(operation, answer.result)
         self._asked.remove(asked)
-        return (effect,) if self.tools.random.random() < 0.2 else (self._lie(asked),)
+        return (effect,) if self.tools.conspiracy.holds_back(self.tools.random, 0.2) else (self._lie(asked),)
 
     def adds(self, now: int) -> Sequence[Effect]:
         """Send stale answers to the READs that the wrapped replica has not answered yet."""
@@ -65,7 +65,7 @@ class StaleAnswers(Strategy):
         answers: list[Answer | None] = []
         for operation in read.operations:
             results = self._known.get(operation)
-            result = b"-" if not results else random.choice((results[0], results[-1], *results))
+            result = self.tools.choose((results[0], results[-1], *results), eager=results[0]) if results else b"-"
             answers.append(Answer(result, random.choice((0, 0, 0, FOREVER))))
         reply = ReadReply(read.client, read.nonce, FOREVER, tuple(answers), self.tools.replica_id)
         return SendReply(reply, self.tools.authenticator.seal(reply))

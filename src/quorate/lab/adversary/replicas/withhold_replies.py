@@ -23,7 +23,7 @@ class WithholdReplies(Strategy):
     def __init__(self, tools: Tools) -> None:
         super().__init__(tools)
         self._is_silent = tools.random.random() < 0.5
-        self._has_victim = tools.random.random() < 0.3
+        self._has_victim = tools.conspiracy.holds_back(tools.random, 0.3)
         self._victim: bytes | None = None
 
     def says(self, effect: Effect, now: int) -> Sequence[Effect]:

@@ -32,4 +32,4 @@ class WrongNumbers(BatchForger):
             )
         )
         lie = self.tools.broadcast(other, attachments_of(effect.frame))
-        return random.choice(((lie,), (effect, lie), (lie, effect), (effect,)))
+        return self.tools.choose(((lie,), (effect, lie), (lie, effect), (effect,)), eager=(lie,))

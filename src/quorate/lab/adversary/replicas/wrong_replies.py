@@ -22,10 +22,13 @@ class WrongReplies(Strategy):
         if not isinstance(effect, SendReply) or not isinstance(effect.message, Reply):
             return (effect,)
         random, reply = self.tools.random, effect.message
+        false = replace(reply, results=tuple(b"wrong" for _ in reply.results))
+        if self.tools.conspiracy.is_eager:
+            return (SendReply(false, self.tools.authenticator.seal(false)),)
         wrong = random.choice(
             (
                 *_about_digests(reply),
-                replace(reply, results=tuple(b"wrong" for _ in reply.results)),
+                false,
                 replace(reply, results=()),
                 replace(reply, view=reply.view + random.choice((1, 1000, 2**62))),
                 replace(reply, timestamp=reply.timestamp + 1),

@@ -14,7 +14,8 @@ class WrongTime(Strategy):
 
     def __init__(self, tools: Tools) -> None:
         super().__init__(tools)
-        self._choices = tools.random.choice(((MINUTE,), (-MINUTE,), (2**61,), (-MINUTE, 0, 1000, MINUTE, 2**61)))
+        offsets = tools.random.choice(((MINUTE,), (-MINUTE,), (2**61,), (-MINUTE, 0, 1000, MINUTE, 2**61)))
+        self._choices = offsets[:1] if tools.conspiracy.is_eager else offsets
 
     def wall(self, wall: int) -> int:
         """Return the wall clock time with a random offset."""

@@ -202,7 +202,7 @@ export function wrongState(suspect) {
     if (wrong)
       return {
         t: Math.max(t, wrong.arrival),
-        text: `Its CHECKPOINT for number ${number} has digest ${wrong.d}. The stable one at replica ${by} has ${digest}.`,
+        text: `Its CHECKPOINT for number ${number} has ${wrong.d === "null" ? "an empty digest" : `digest ${wrong.d}`}. The stable one at replica ${by} has ${digest}.`,
       };
   }
   return null;
