@@ -14,8 +14,8 @@ import pytest
 
 from quorate.config import Settings
 from quorate.folders.folder import ClusterFolder, create_cluster
-from quorate.lab.attack.dialects import REGISTER_SERVICE
 from quorate.lab.attack.members import make_laboratory
+from quorate.lab.sim.register import REGISTER_SERVICE
 from quorate.local.addresses import LOOPBACK, free_ports
 
 

@@ -98,7 +98,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("auth", "client", "native.replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
         *("backup", "lab.sites", "net", "proofs", "services", "state", "persistence", "store"),
     },
-    "lab.run_file": {"core", "errors", "lab.sim", "messages"},
+    "lab.run_file": {"core", "errors", "lab.sim", "messages", "proofs"},
     "lab.page": {
         *("config", "core", "errors", "generals", "lab.adversary", "lab.attack", "lab.run_file", "lab.sim"),
         *("client", "local", "messages", "proofs"),

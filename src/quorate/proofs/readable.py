@@ -70,6 +70,15 @@ def describe_operation(service: str, operation: bytes) -> str:
         return repr(operation)
 
 
+def describe_result(service: str, answer: bytes) -> str:
+    """A result whose operation is not known, on one line."""
+    printer = _Printer(_EXTRA_CHARACTERS + _CHARACTERS_PER_BYTE * len(answer))
+    try:
+        return printable(printer.answer(answer)[0] if has_classes(service) else describe(service).for_people(answer))
+    except Exception:  # noqa: BLE001 - as in `describe_exchange`
+        return repr(answer)
+
+
 def _has_returned(answer: bytes) -> bool:
     try:
         return isinstance(decode_answer(answer), Returned)

@@ -25,13 +25,13 @@ from quorate.lab.attack.control import (
     ask,
     obeying,
 )
-from quorate.lab.attack.dialects import REGISTER_SERVICE, dialect_of
+from quorate.lab.attack.dialects import dialect_of
 from quorate.lab.attack.faults import LabCutter
 from quorate.lab.attack.lossy_links import LinkFilter
 from quorate.lab.attack.members import is_laboratory, load_laboratory
 from quorate.lab.attack.paths import lost_paths
 from quorate.lab.attack.replica import LabFittings
-from quorate.lab.sim.register import ABSENT, DONE, REFUSED
+from quorate.lab.sim.register import ABSENT, DONE, REFUSED, REGISTER_SERVICE
 from quorate.net.handshake import Peer
 from quorate.runtime.assembly import Assembly
 from quorate.services.loading import load_service

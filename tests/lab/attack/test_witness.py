@@ -10,9 +10,9 @@ from quorate.lab.attack.witness import PATIENCE, TraceSampler
 
 def numbers_told(witness: TraceSampler, executed: range) -> list[int]:
     """The watcher asks for every number, these are executed, and it asks again."""
-    after, _ = witness.tell(0, 1, False)
+    after, _ = witness.tell(0, 1, watcher=1)
     witness.does(Trace("executed", {"sequence_number": number}) for number in executed)
-    return [json.loads(line)["sequence_number"] for line in witness.tell(after, 1, False)[1]]
+    return [json.loads(line)["sequence_number"] for line in witness.tell(after, 1, watcher=1)[1]]
 
 
 def test_a_sudden_load_is_thinned_out_before_the_watcher_knows_of_it() -> None:
@@ -24,8 +24,23 @@ def test_a_sudden_load_is_thinned_out_before_the_watcher_knows_of_it() -> None:
 def test_a_replica_that_has_stood_still_goes_on_looking_until_it_could_have_been_asked(monkeypatch) -> None:
     witness, times = TraceSampler(), [1]
     monkeypatch.setattr("quorate.lab.attack.witness.now", lambda: times[-1])
-    witness.tell(0, 1, False)
+    witness.tell(0, 1, watcher=1)
     times.append(10 * PATIENCE)
     assert witness.is_watched
     times.append(11 * PATIENCE)
     assert not witness.is_watched
+
+
+def test_a_watcher_misses_no_number_because_another_asks_for_fewer(monkeypatch) -> None:
+    witness, times = TraceSampler(), [1]
+    monkeypatch.setattr("quorate.lab.attack.witness.now", lambda: times[-1])
+
+    def sampled_after_the_other_has_asked() -> list[int]:
+        after, _ = witness.tell(0, 2, watcher=2)
+        witness.does(Trace("executed", {"sequence_number": number}) for number in (1, 2, 3))
+        return [json.loads(line)["sequence_number"] for line in witness.tell(after, 2, watcher=2)[1]]
+
+    witness.tell(0, 1, watcher=1)
+    assert sampled_after_the_other_has_asked() == [1, 2, 3]
+    times.append(2 * PATIENCE)
+    assert sampled_after_the_other_has_asked() == [2], "the first watcher has left"

@@ -12,9 +12,12 @@ from msgspec.structs import replace
 
 from quorate.cli.main import cli
 from quorate.config import Settings
+from quorate.lab.attack.dialects import dialect_of
+from quorate.lab.run_file.lines import Names
 from quorate.lab.run_file.recorder import Recorder
 from quorate.lab.sim.plan import ClientPlan, Fault, NetworkPlan, Plan, Turned, decode_plan, encode_plan
 from quorate.lab.sim.world import World
+from quorate.services.registry import DEFAULT_SERVICE
 
 SETTINGS = Settings(request_authentication="mac", view_change_timeout_ms=60, tentative_execution=False)
 PLAN = Plan(1, "test", 4, SETTINGS, NetworkPlan(1000, 200), (ClientPlan(50, verb="append"),) * 2, safety=10**9)
@@ -89,3 +92,10 @@ def test_the_command_needs_one_world() -> None:
     result = CliRunner().invoke(cli, ["sim", "--record", "run.jsonl"])
     assert result.exit_code == 2
     assert "add --seed N or --replay FILE" in result.output
+
+
+def test_operations_and_results_are_shown_as_their_users_write_them() -> None:
+    names = Names(4, service=DEFAULT_SERVICE)
+    assert names.operation(dialect_of(DEFAULT_SERVICE).encode(b"write k v")) == "SET k v"
+    assert names.result(b"+OK\r\n") == "OK"
+    assert names.operation(b"\xff\x00").isprintable()

@@ -31,10 +31,10 @@ from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.catalogue import ATTACKS, Attack, find_attack
 from quorate.lab.attack.course import BEFORE_SECONDS, AttackRun
-from quorate.lab.attack.dialects import REGISTER_SERVICE
 from quorate.lab.attack.faults import Cutter
 from quorate.lab.attack.members import Laboratory, load_laboratory, make_laboratory
 from quorate.lab.attack.verdict import Verdict
+from quorate.lab.sim.register import REGISTER_SERVICE
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.parent import environment_of_child
 from quorate.local.processes import Child, Children

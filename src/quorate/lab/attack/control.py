@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import fcntl
 import os
+import signal
 import socket
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
@@ -35,6 +36,8 @@ class Lie(Struct, frozen=True, tag="lie"):
 
     strategies: tuple[str, ...]
     seed: int
+    owner: int | None = None
+    """The process id of the lab whose visitor has chosen the lie. Such a lie begins at once, and ends with that lab."""
 
 
 class Behave(Struct, frozen=True, tag="behave"):
@@ -53,6 +56,19 @@ class Cut(Struct, frozen=True, tag="cut"):
     deaf_to: frozenset[int] = frozenset()
 
 
+class Isolate(Struct, frozen=True, tag="isolate"):
+    """Command for all replicas: cut the links of *replica*, until `Rejoin` or the end of the process *owner*."""
+
+    replica: int
+    owner: int
+
+
+class Rejoin(Struct, frozen=True, tag="rejoin"):
+    """Command for all replicas: mend the links of *replica*."""
+
+    replica: int
+
+
 class Tell(Struct, frozen=True, tag="tell"):
     """Command: report the status and, with `record`, the recorded events."""
 
@@ -64,11 +80,10 @@ class Watch(Struct, frozen=True, tag="watch"):
 
     after: int
     stride: Annotated[int, Meta(ge=1)]
-    has_values: bool = False
-    """Whether the lines include clients' operations and results."""
+    watcher: int = msgspec.field(default_factory=os.getpid)
 
 
-Command = Lie | Behave | Jump | Cut | Tell | Watch
+Command = Lie | Behave | Jump | Cut | Isolate | Rejoin | Tell | Watch
 
 
 class Event(Struct, frozen=True, array_like=True):
@@ -221,6 +236,12 @@ def is_held(folder: Path) -> bool:
     except (OSError, ValueError, OverflowError):
         pass
     return False
+
+
+def wake(folder: Path) -> None:
+    """Continue the replica in *folder* if its process is stopped, when it cannot be asked for its process id."""
+    if is_held(folder):
+        os.kill(int((folder / LOCK_FILE).read_bytes()), signal.SIGCONT)
 
 
 async def _exchange(folder: Path, request: bytes) -> bytes:

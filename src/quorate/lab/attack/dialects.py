@@ -6,12 +6,12 @@ Operations and results are those of `sim.register`, whose rules the checker of l
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, Protocol, cast
+from typing import Protocol, cast
 
 from quorate.errors import ConfigurationError
+from quorate.lab.sim.register import REGISTER_SERVICE
 from quorate.services.registry import describe, descriptions
 
-REGISTER_SERVICE: Final = "quorate.lab.sim.register:RegisterService"
 Invoke = Callable[[bytes], Awaitable[bytes]]
 
 

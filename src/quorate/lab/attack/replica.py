@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import os
 import sys
@@ -19,9 +20,10 @@ from quorate.errors import ConfigurationError
 from quorate.exit_codes import ExitCode
 from quorate.folders.folder import HasLeft, ReplicaFolder, load_replica
 from quorate.lab.adversary.traitor import Conspiracy, Process, Tools
-from quorate.lab.attack.control import Behave, Command, Cut, Jump, LabStatus, Lie, Tell, Watch, obeying
+from quorate.lab.attack.control import Behave, Command, Cut, Isolate, Jump, LabStatus, Lie, Rejoin, Tell, Watch, obeying
 from quorate.lab.attack.lossy_links import LinkFilter
 from quorate.lab.attack.members import is_laboratory
+from quorate.lab.attack.paths import lost_paths
 from quorate.lab.attack.turncoat import SwitchableCore
 from quorate.lab.attack.witness import TracedReception
 from quorate.net.links import LinkHandler
@@ -35,6 +37,7 @@ from quorate.runtime.telemetry import configure_logging, is_watching
 from quorate.services.loading import load_service
 
 DEFECT = 3
+OWNER_CHECK_SECONDS = 0.5
 
 
 class ShiftedClock(SystemClock):
@@ -58,6 +61,8 @@ class LabFittings(Fittings):
         self.clock: ShiftedClock = ShiftedClock()
         self.tracing = True
         self._folder = folder
+        self._owners: dict[Command, int] = {}
+        """For each intervention of a lab page: the command that ends it, and the process id of its lab."""
 
     def may_recover(self) -> bool:
         """Whether the replica may start a recovery.
@@ -76,10 +81,11 @@ class LabFittings(Fittings):
             return Replica(folder.replica_id, configuration, service, assembly.authenticator)
 
         def tools(random: Random) -> Tools:
-            return Tools(folder.replica_id, assembly.authenticator, configuration, random, Conspiracy())
+            is_eager = Behave() in self._owners
+            return Tools(folder.replica_id, assembly.authenticator, configuration, random, Conspiracy(is_eager))
 
         before: SwitchableCore | None = getattr(self, "turncoat", None)
-        self.turncoat = SwitchableCore(assembly.replica, fresh, tools)
+        self.turncoat = SwitchableCore(assembly.replica, fresh, tools, configuration.service)
         if before is not None:  # a traitor stays one in the next configuration
             self.turncoat.has_lied = before.has_lied
             if before.lies:
@@ -100,12 +106,30 @@ class LabFittings(Fittings):
     async def around(self, assembly: Assembly) -> AsyncIterator[None]:
         """Serve the control socket while the replica runs."""
         async with obeying(self._folder.path, self.obey):
-            yield
+            checking = asyncio.create_task(self._end_orphaned_interventions())
+            try:
+                yield
+            finally:
+                checking.cancel()
+
+    async def _end_orphaned_interventions(self) -> None:
+        while True:
+            await asyncio.sleep(OWNER_CHECK_SECONDS)
+            for ending, owner in list(self._owners.items()):
+                try:
+                    os.kill(owner, 0)
+                except ProcessLookupError:
+                    self.obey(ending)
+                except PermissionError:
+                    pass  # the lab runs, as another user
 
     def obey(self, command: Command) -> LabStatus:
         """Carry out a command."""
+        self._owners.pop(Behave() if isinstance(command, Lie) else command, None)
         match command:
-            case Lie(strategies, seed):
+            case Lie(strategies, seed, owner):
+                if owner is not None:
+                    self._owners[Behave()] = owner
                 self.turncoat.lie(strategies, seed)
             case Behave():
                 self.turncoat.behave()
@@ -113,16 +137,26 @@ class LabFittings(Fittings):
                 self.clock.offset = offset
             case Cut(deaf_to):
                 self.wire.deaf_to = deaf_to
+            case Isolate(replica, owner):
+                self._owners[Rejoin(replica)] = owner
+                self.wire.deaf_to |= self._senders_lost_with({replica})
+            case Rejoin(replica):
+                isolated = {ending.replica for ending in self._owners if isinstance(ending, Rejoin)}
+                self.wire.deaf_to -= self._senders_lost_with({replica}) - self._senders_lost_with(isolated)
             case Tell() | Watch():
                 pass
         return self._told(command)
+
+    def _senders_lost_with(self, isolated: set[int]) -> set[int]:
+        lost = lost_paths("cut", isolated, self._folder.configuration.replica_count)
+        return {sender for sender, receiver in lost if receiver == self._folder.replica_id}
 
     def _told(self, command: Command) -> LabStatus:
         turncoat = self.turncoat
         until, seen = 0, tuple[bytes, ...]()
         view, wanted_view, executed = None, None, 0
         if isinstance(command, Watch):
-            until, seen = turncoat.witness.tell(command.after, command.stride, command.has_values)
+            until, seen = turncoat.witness.tell(command.after, command.stride, command.watcher)
             report = turncoat.report()
             view, executed = report.view if report.status == Mode.NORMAL.value else None, report.last_executed
             wanted_view = report.view if report.status == Mode.VIEW_CHANGE.value else None

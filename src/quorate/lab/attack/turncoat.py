@@ -32,13 +32,15 @@ ORDINARY: Final = frozenset({"pre-prepared", "prepared", "committed", "executed"
 class SwitchableCore:
     """A `runtime.node.Core` that can switch between correct and Byzantine behaviour, and records its trace events."""
 
-    def __init__(self, replica: Replica, make: Callable[[], Process], tools: Callable[[Random], Tools]) -> None:
+    def __init__(
+        self, replica: Replica, make: Callable[[], Process], tools: Callable[[Random], Tools], service: str = ""
+    ) -> None:
         self.lies: tuple[str, ...] = ()
         self.has_lied = False
         self.failure = ""
         self.is_watched = False
         """Whether routine trace events are logged."""
-        self.witness = TraceSampler()
+        self.witness = TraceSampler(service)
         """The trace recorder for the lab page."""
         self._replica = replica
         self._make = make

@@ -18,7 +18,7 @@ from quorate.core.effects import Broadcast, Effect, Send, SendReply, Trace
 from quorate.core.ports import Authenticator, Opened
 from quorate.errors import AuthenticationFailed, MalformedMessage
 from quorate.lab.attack.callers import now
-from quorate.lab.run_file.lines import Line, Names, describe_message, describe_step, encode_line, readable
+from quorate.lab.run_file.lines import Line, Names, describe_message, describe_step, encode_line
 from quorate.messages.codec import decode, decode_batch, decode_envelope
 from quorate.messages.digests import DIGEST_BYTES, request_digest
 from quorate.messages.protocol import (
@@ -78,17 +78,18 @@ class KeyNames(Names):
 class TraceSampler:
     """Samples one replica's trace lines, and buffers them until the watcher polls."""
 
-    def __init__(self) -> None:
+    def __init__(self, service: str = "") -> None:
         self.operations = 0
         """Number of client operations received while being watched."""
-        self._names = KeyNames(0)
+        self._names = KeyNames(0, service=service)
         self._lines: deque[bytes] = deque(maxlen=LINES_MAX)
         self._written = 0
         self._stride = 0
         """Sampling interval in sequence numbers; 0 if nobody is watching."""
         self._numbers_told = 0
         """Number of batches sampled since the last poll."""
-        self._has_values = False
+        self._wishes: dict[int, tuple[int, int]] = {}
+        """The stride that each recent watcher has asked for, and when."""
         self._asked_at = 0
         self._missed_at: int | None = None
         """When the watcher's poll was found to be overdue."""
@@ -98,9 +99,12 @@ class TraceSampler:
         """Recent large requests with their bytes. They are sent separately; batches hold only their digests."""
         self._followed: OrderedDict[RequestKey, None] = OrderedDict()
 
-    def tell(self, after: int, stride: int, has_values: bool) -> tuple[int, tuple[bytes, ...]]:
-        """Return the total line count and the lines after index *after*, and set the sampling *stride*."""
-        self._stride, self._has_values, self._asked_at = stride, has_values, now()
+    def tell(self, after: int, stride: int, watcher: int) -> tuple[int, tuple[bytes, ...]]:
+        """Return the total line count and the lines after index *after*, and sample as finely as any watcher asks."""
+        self._asked_at = now()
+        self._wishes = {other: wish for other, wish in self._wishes.items() if self._asked_at - wish[1] < PATIENCE}
+        self._wishes[watcher] = (stride, self._asked_at)
+        self._stride = min(wanted for wanted, _ in self._wishes.values())
         self._numbers_told, self._garbage_told, self._missed_at = 0, 0, None
         missing = min(len(self._lines), max(0, self._written - after))
         return self._written, tuple(self._lines)[len(self._lines) - missing :]
@@ -177,8 +181,7 @@ class TraceSampler:
         if isinstance(effect.message, PrePrepare):
             followed = self._follow(attachments)
             for request, came, text in followed:
-                values = {"text": text} if self._has_values else {}
-                self._put("msg", {"m": "REQUEST", "r": [request], **values}, came)
+                self._put("msg", {"m": "REQUEST", "r": [request], "text": text}, came)
             line = _naming(line, [request for request, _, _ in followed])
         receiver = effect.receiver if isinstance(effect, Send) else None
         self._put("msg", {**line, "to": receiver})
@@ -205,7 +208,7 @@ class TraceSampler:
     # ------------------------------------------------------------------------------------------------- inside
 
     def _describe(self, message: Message, attachments: Sequence[bytes]) -> Line:
-        return describe_message(message, attachments, self._names, self._has_values)
+        return describe_message(message, attachments, self._names)
 
     def _follow(self, attachments: Sequence[bytes]) -> list[tuple[str, int, list[str]]]:
         """Start tracing the first requests of a batch. Return their names, arrival times and operations."""
@@ -218,7 +221,7 @@ class TraceSampler:
                 if isinstance(request, Request):
                     key = (request.client, request.session, request.timestamp)
                     self._followed[key] = None
-                    text = [readable(operation) for operation in request.operations[:FOLLOWED]]
+                    text = [self._names.operation(operation) for operation in request.operations[:FOLLOWED]]
                     found.append((self._names.request(*key), self._came.get(key, now()), text))
         except MalformedMessage:
             pass  # a liar's batch may be anything

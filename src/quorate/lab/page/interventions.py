@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import secrets
+import signal
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
+from subprocess import DEVNULL, PIPE, Popen
 from typing import Annotated, Final, Literal
 
 import msgspec
@@ -13,9 +17,8 @@ from msgspec import Meta, Struct
 
 from quorate.core.quorum import Quorums
 from quorate.errors import ConfigurationError
-from quorate.lab.attack.catalogue import Attack, find_attack
-from quorate.lab.attack.control import Behave, NotRunning, ask
-from quorate.lab.attack.faults import FaultInjector, LabCutter
+from quorate.lab.adversary.registry import REPLICA_STRATEGIES
+from quorate.lab.attack.control import Behave, Command, Isolate, Lie, NotRunning, Rejoin, Tell, ask, wake
 
 PAUSE_SECONDS: Final = 5.0
 
@@ -38,19 +41,21 @@ def decode_injection(body: bytes) -> LiveInjection:
 
 
 class Interventions:
-    """Injects and ends faults in a live cluster. Unlike in a simulation, at most f replicas may be faulty."""
+    """Injects and ends faults in a live cluster. Unlike in a simulation, at most f replicas may be faulty.
+
+    The replicas hold the faults, so any lab can end them. They also end with the lab that began them.
+    """
 
     def __init__(self, folder: Callable[[int], Path], quorums: Quorums) -> None:
         self._quorums = quorums
-        self._hands = FaultInjector(folder, quorums.replica_count, LabCutter(folder, quorums.replica_count))
         self._folder = folder
-        self._begun: dict[int, list[Attack]] = {}
-        self._tasks: set[asyncio.Task[None]] = set()
 
     async def do(self, deed: LiveInjection, faulty: set[int]) -> None:
         """Inject or end a fault. Raises ConfigurationError if too many replicas would be faulty."""
         if deed.who >= self._quorums.replica_count:
             raise ConfigurationError("the clients of a running cluster are not ours: only its replicas can be broken")
+        if deed.what == "lie" and deed.how not in REPLICA_STRATEGIES:
+            raise ConfigurationError(f"there is no such lie: {deed.how}")
         if deed.what == "end":
             await self._end(deed.who)
             return
@@ -61,25 +66,37 @@ class Interventions:
                 "A replica that has lied counts as faulty until its process is restarted. "
                 "Break more of them in the simulated cluster, under “Break it”"
             )
-        attack = find_attack(deed.how if deed.what == "lie" else deed.what)
-        await self._hands.begin(attack, [deed.who], secrets.randbelow(2**31))
-        self._begun[deed.who] = [*(each for each in self._begun.get(deed.who, ()) if each != attack), attack]
-        if deed.what == "pause":
-            task = asyncio.create_task(self._resume_later(deed.who))
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
-
-    async def _resume_later(self, replica: int) -> None:
-        await asyncio.sleep(PAUSE_SECONDS)
-        await self._hands.resume(replica)
+        match deed.what:
+            case "lie":
+                await ask(self._folder(deed.who), Lie((deed.how,), secrets.randbelow(2**31), os.getpid()))
+            case "cut":
+                await self._tell_all(Isolate(deed.who, os.getpid()))
+            case "kill":
+                os.kill((await ask(self._folder(deed.who), Tell())).pid, signal.SIGKILL)
+            case "pause":
+                _pause((await ask(self._folder(deed.who), Tell())).pid)
 
     async def _end(self, replica: int) -> None:
-        """End a replica's injected faults, and any Byzantine behaviour, whoever started it."""
-        for attack in reversed(self._begun.pop(replica, [])):
-            await self._hands.end(attack, [replica])
+        """End a replica's faults, whoever started them."""
+        folder = self._folder(replica)
+        wake(folder)
+        await self._tell_all(Rejoin(replica))
         try:
-            await ask(self._folder(replica), Behave())
+            await ask(folder, Behave())
         except NotRunning:
             raise ConfigurationError(
-                f"replica {replica} is dead. Start it again: quorate lab-replica {self._folder(replica)}"
+                f"replica {replica} is dead. Start it again: quorate lab-replica {folder}"
             ) from None
+
+    async def _tell_all(self, command: Command) -> None:
+        for replica in range(self._quorums.replica_count):
+            with suppress(NotRunning):
+                await ask(self._folder(replica), command)
+
+
+def _pause(pid: int) -> None:
+    """Stop a process for a while. A shell continues it when its input ends, and so also if this process is killed."""
+    script = f"read line; kill -CONT {pid}"
+    waker = Popen(["/bin/sh", "-c", script], stdin=PIPE, stdout=DEVNULL, stderr=DEVNULL, start_new_session=True)
+    os.kill(pid, signal.SIGSTOP)
+    asyncio.get_running_loop().call_later(PAUSE_SECONDS, waker.communicate)

@@ -176,7 +176,7 @@ class LiveCluster:
             if now() > self._wanted_at + PATIENCE:  # nobody looks at the page
                 await asyncio.sleep(PULL_SECONDS)
                 continue
-            watch = Watch(place.after, self._stride, self._has_values)
+            watch = Watch(place.after, self._stride)
             try:
                 told = await ask(place.folder, watch, ANSWER_SECONDS)
             except QuorateError as error:
@@ -214,7 +214,7 @@ class LiveCluster:
         place.history.note_troubles(found, before, place.heard_at, events)
         for event in events:
             if not self._has_values:
-                event.pop("text", None)  # another page may have asked for it
+                event.pop("text", None)
             self._events.append(event)
             self._note_step(place, event)
         del self._events[:-EVENTS_MAX]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from hashlib import sha256
 from typing import Any, Final
 
@@ -10,11 +10,13 @@ import msgspec
 
 from quorate.core.quorum import quorums_of
 from quorate.errors import MalformedMessage
+from quorate.lab.sim.register import REGISTER_SERVICE
 from quorate.lab.sim.trace import PAPER_NAMES
 from quorate.messages.codec import decode, decode_batch, decode_envelope
 from quorate.messages.digests import DIGEST_BYTES, NULL_DIGEST, reply_digest
 from quorate.messages.protocol import Decided, Message, NewView, PrePrepare, Reply, Request, ViewChange
 from quorate.messages.reads import ReadReply
+from quorate.proofs.readable import describe_operation, describe_result
 
 VERSION: Final = 1
 TEXT_MAX: Final = 200
@@ -55,9 +57,10 @@ def header(source: str, replicas: int, checkpoint_interval: int, has_values: boo
 
 
 class Names:
-    """Numbers clients in order of first appearance, starting after the replica ids."""
+    """Numbers clients in order of first appearance, starting after the replica ids, and words their operations."""
 
-    def __init__(self, replicas: int, clients: Iterable[bytes] = ()) -> None:
+    def __init__(self, replicas: int, clients: Iterable[bytes] = (), service: str = "") -> None:
+        self._service = service or REGISTER_SERVICE
         self._next = replicas
         self._numbers: dict[bytes, int] = {}
         for client in clients:
@@ -78,31 +81,34 @@ class Names:
         """The name of a request: its client, session and timestamp."""
         return f"{self.number(client)}.{session}.{timestamp}"
 
+    def operation(self, data: bytes) -> str:
+        """An operation as a call. It is user data, so never render it as markup."""
+        return self._text(data, describe_operation)
+
+    def result(self, data: bytes | None) -> str:
+        """A result as the service's users read it. It is user data too."""
+        return "error" if data is None else self._text(data, describe_result)
+
+    def _text(self, data: bytes, describe: Callable[[str, bytes], str]) -> str:
+        return f"{len(data):,} bytes" if len(data) > LARGE else describe(self._service, data)[:TEXT_MAX]
+
 
 def short(digest: bytes) -> str:
     """Abbreviate a digest, or return "null" for the null request."""
     return "null" if digest == NULL_DIGEST else digest.hex()[:SHORT]
 
 
-def readable(data: bytes | None) -> str:
-    """Convert an operation or a result to printable text. It is user data, so never render it as markup."""
-    if data is None:
-        return "error"
-    text = data[:TEXT_MAX].decode(errors="ignore")
-    return " ".join("".join(letter if letter.isprintable() else " " for letter in text).split())
-
-
-def describe_frame(frame: bytes, names: Names, has_values: bool) -> Line:
+def describe_frame(frame: bytes, names: Names) -> Line:
     """Return the run file fields for a frame. A malformed one gets the type GARBAGE."""
     size = {"size": len(frame)} if len(frame) > LARGE else {}
     try:
         envelope = decode_envelope(frame)
-        return describe_message(decode(envelope.payload), envelope.attachments, names, has_values) | size
+        return describe_message(decode(envelope.payload), envelope.attachments, names) | size
     except MalformedMessage:
         return {"m": "GARBAGE"} | size
 
 
-def describe_message(message: Message, attachments: Sequence[bytes], names: Names, has_values: bool) -> Line:
+def describe_message(message: Message, attachments: Sequence[bytes], names: Names) -> Line:
     """Return the run file fields for a message: its name in the paper, and what the diagram needs."""
     line: Line = {"m": PAPER_NAMES.get(type(message), type(message).__name__)}
     for key, field in (("v", "view"), ("n", "sequence_number")):
@@ -117,8 +123,8 @@ def describe_message(message: Message, attachments: Sequence[bytes], names: Name
             line["r"] = [names.request(client, session, timestamp)]
             if not operations or session == 0:
                 line["opens"] = True
-            elif has_values:
-                line["text"] = [readable(operation) for operation in operations[:LISTED]]
+            else:
+                line["text"] = [names.operation(operation) for operation in operations[:LISTED]]
         case PrePrepare():
             line |= _describe_batch(attachments, names)
         case Reply(client=client, session=session, timestamp=timestamp, results=results):
@@ -127,8 +133,8 @@ def describe_message(message: Message, attachments: Sequence[bytes], names: Name
             line["d"] = short(results if isinstance(results, bytes) else reply_digest(message.outcome, results))
             if message.is_tentative:
                 line["tentative"] = True
-            if has_values and not is_digest and session:
-                line["text"] = [readable(result) for result in results[:LISTED] if not isinstance(result, int)]
+            if not is_digest and session:
+                line["text"] = [names.result(result) for result in results[:LISTED] if not isinstance(result, int)]
         case ReadReply(nonce=nonce, answers=answers):
             said = _encode.encode([answer and answer.result for answer in answers])
             line |= {"nonce": str(nonce), "d": short(sha256(said).digest())}

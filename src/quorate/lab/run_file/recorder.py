@@ -41,7 +41,7 @@ class Recorder:
     def __init__(self, world: World, write: Callable[[bytes], object]) -> None:
         self._world = world
         self._write = write
-        self._names = Names(world.plan.replicas, [client.public_key for client in world.clients])
+        self._names = Names(world.plan.replicas, [client.public_key for client in world.clients], world.plan.service)
         self._last: tuple[bytes, Line] = (b"", {})
         """Cache of the last frame's description, since a frame goes to several receivers."""
         self._faults = sorted(_interventions(world.plan), key=lambda line: line["t"])
@@ -66,7 +66,7 @@ class Recorder:
     def send(self, sender: int, receiver: int, frame: bytes, arrivals: list[int]) -> None:
         """Write the line for a sent frame."""
         if frame is not self._last[0]:
-            self._last = (frame, describe_frame(frame, self._names, True))
+            self._last = (frame, describe_frame(frame, self._names))
         line = self._last[1]
         if line.get("as") == sender:
             line = {key: value for key, value in line.items() if key != "as"}
@@ -80,7 +80,7 @@ class Recorder:
         try:
             self._world.replicas[receiver].authenticator.open(frame)
         except (MalformedMessage, AuthenticationFailed):
-            kind = describe_frame(frame, self._names, True)["m"]
+            kind = describe_frame(frame, self._names)["m"]
             self._say("step", by=receiver, e="refused", type=kind, reason="not authentic", sender=sender)
 
     def _lies(self, node: int) -> bool:

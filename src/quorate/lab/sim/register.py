@@ -15,6 +15,7 @@ from quorate.core.ports import Context
 from quorate.services.table import TableService
 from quorate.state.tree import Shape
 
+REGISTER_SERVICE: Final = "quorate.lab.sim.register:RegisterService"
 ABSENT: Final = b"-"
 """The value of a register that nobody has written yet."""
 DONE: Final = b"ok"
