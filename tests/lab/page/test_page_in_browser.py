@@ -219,7 +219,7 @@ def test_each_step_forward_gets_on(page: Page, link: str, fault: str) -> None:
 def test_what_users_wrote_stays_text(page: Page, link: str) -> None:
     open_at(page, link, "/watch")
     page.keyboard.press("ArrowRight")
-    page.locator(".flight .hit").first.dispatch_event("click")
+    page.locator(".token").first.click()
     expect(page.locator("#card dl")).to_contain_text(IMAGE)
     assert page.locator("img").count() == 0
 

@@ -22,6 +22,8 @@ class Lie(NamedTuple):
     """How the attack is detected, or why it is harmless, with at most f Byzantine replicas."""
     signs: str
     """Space-separated names of the attack's detectors in `static/evidence-*.js`, the most conclusive first."""
+    as_backup: str = ""
+    """What a primary's lie makes a backup do, if anything."""
 
 
 LEADS: Final[dict[str, Lie]] = {
@@ -57,7 +59,7 @@ LEADS: Final[dict[str, Lie]] = {
         "wrongTime",
     ),
     "slow-primary": Lie(
-        "is as slow as it can be without being blamed.",
+        "holds back each of its proposals for a while.",
         "The backups know how fast they can agree. If the primary is much slower, they change the view.",
         "slowProposal",
     ),
@@ -72,17 +74,22 @@ LEADS: Final[dict[str, Lie]] = {
         "refusedProposal",
     ),
     "omit-f-backups": Lie(
-        "never talks to f of the others.", "Whoever is left out asks the rest, and catches up.", "leavesOut"
+        "never talks to f of the others.",
+        "Whoever is left out asks the rest, and catches up.",
+        "leavesOut",
+        "never talks to f of the others.",
     ),
     "collude": Lie(
         "tells two stories, votes for both, and plots with all other liars.",
         "Two quorums share an honest replica, so at most one story gets a quorum.",
         "twoProposals twoVotes lentKey borrowedKey",
+        "plots with all other liars, and lets a plotting primary vote in its name.",
     ),
     "twins": Lie(
         "runs twice, and each copy talks to another part of the group.",
         "Both copies have one name, and a name has one vote.",
         "twoProposals twoVotes twoViews",
+        "runs twice, and each copy votes in another part of the group.",
     ),
     "withhold-nulls": Lie(
         "does nothing while no client asks, even if a replica that recovers needs it.",

@@ -100,7 +100,7 @@ function describeDeed(run, deed, lies) {
   const isPast = deed.t <= run.start && run.header.source === "live";
   if (deed.what !== "lie") return `${name} ${(isPast ? TROUBLES : DEEDS)[deed.what]}.`;
   const lie = deed.how.length === 1 && lies.get(deed.how[0]);
-  const how = lie ? deedOf(lie) : `${listed(deed.how.map((each) => `“${each}”`))}.`;
+  const how = lie ? deedOf(lie, run.views.primaryAt(deed.t) === victim) : `${listed(deed.how.map((each) => `“${each}”`))}.`;
   return `${name} ${isPast ? "lies" : "lies from now on"}: ${how}`;
 }
 

@@ -1,20 +1,29 @@
 // The card that explains what somebody has clicked on.
 
+import { $, element, put, refresh } from "./dom.js";
+
+let describe = null;
+
+// `about` gives the content, and is asked again whenever the run moves on.
 export function explain(about) {
-  const card = document.getElementById("card");
-  card.querySelector("h2").textContent = about.title;
-  card.querySelector("p").textContent = about.why;
-  card
-    .querySelector("dl")
-    .replaceChildren(
-      ...about.facts.flatMap(([name, value]) => [
-        Object.assign(document.createElement("dt"), { textContent: name }),
-        Object.assign(document.createElement("dd"), { textContent: value }),
-      ]),
-    );
-  const link = card.querySelector("a");
-  link.hidden = !about.rule;
-  link.textContent = `The exact rule: ${about.rule}`;
-  link.href = `protocol.html#${about.rule}`;
-  card.hidden = false;
+  describe = about;
+  updateCard();
+}
+
+export function closeCard() {
+  explain(null);
+}
+
+export function updateCard() {
+  const card = $("card");
+  card.hidden = !describe;
+  if (!describe) return;
+  const { title, why, rule, facts = [] } = describe();
+  put(card.querySelector("h2"), title);
+  put(card.querySelector("p"), why);
+  refresh(card.querySelector("dl"), facts, () =>
+    facts.flatMap(([name, value]) => [element("dt", {}, name), element("dd", {}, String(value))]),
+  );
+  put(card.querySelector("a"), `The exact rule: ${rule}`);
+  Object.assign(card.querySelector("a"), { hidden: !rule, href: `protocol.html#${rule}` });
 }

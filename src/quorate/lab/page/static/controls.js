@@ -1,8 +1,8 @@
 // The buttons below the figure, and the keys.
 
-import { explain } from "./card.js";
+import { closeCard, explain } from "./card.js";
 import { $, element } from "./dom.js";
-import { KEYS } from "./explanations.js";
+import { KEYS, NO_SURPRISE } from "./explanations.js";
 import { dismiss } from "./notice.js";
 
 // `linkOf` gives the link to what is shown.
@@ -12,7 +12,7 @@ export function listen(display, linkOf) {
     play: () => (player.isPlaying ? player.pause() : player.play()),
     back: () => player.back(),
     forward: () => player.forward(),
-    unusual: () => player.nextUnusual(),
+    unusual: () => player.nextUnusual() || explain(() => NO_SURPRISE),
     close: closeCard,
     dismiss,
     share: () => share(linkOf()),
@@ -28,22 +28,16 @@ export function listen(display, linkOf) {
   addEventListener("keydown", (event) => onKey(event, display));
 }
 
-export function closeCard() {
-  $("card").hidden = true;
-}
-
+// The keys work wherever the focus is, except in the dialog, where people type. Enter presses what has the focus.
 function onKey(event, display) {
-  const { key, target } = event;
-  if (target.matches("input[type=search], select") || $("choice").open) return;
-  if (event.ctrlKey || event.metaKey || event.altKey) return;
-  if (key.startsWith("Arrow") && target.matches("input[type=range]")) return; // they move the slider
-  if (key === " " && target.matches("button, a")) return;
-  const always = { Escape: () => ($("card").hidden ? dismiss() : closeCard()), "?": () => explain(KEYS) };
+  const { key } = event;
+  if ($("choice").open || event.ctrlKey || event.metaKey || event.altKey) return;
+  const always = { Escape: () => ($("card").hidden ? dismiss() : closeCard()), "?": () => explain(() => KEYS) };
   const playing = display.run && {
     " ": () => $("play").click(),
     ArrowRight: () => display.player.forward(),
     ArrowLeft: () => display.player.back(),
-    ".": () => display.player.nextUnusual(),
+    ".": () => $("unusual").click(),
     ...(/^\d$/.test(key) && Number(key) < display.run.n ? { [key]: () => display.choose({ node: Number(key) }) } : {}),
   };
   const act = always[key] ?? playing?.[key];

@@ -1,7 +1,7 @@
 // Shows a run: the figure, what stands around it, and the player that moves it on. The screens say which run.
 
 import { narrate } from "./captions.js";
-import { explain } from "./card.js";
+import { explain, updateCard } from "./card.js";
 import { $, element, put } from "./dom.js";
 import { explanationOf } from "./explanations.js";
 import { Figure } from "./figure.js";
@@ -61,7 +61,8 @@ export class Display {
     this.toldAt = performance.now();
     const { now } = player;
     showNodes(run, now);
-    showPosition(run, now);
+    showPosition(run, now, (thing) => this.choose(thing));
+    updateCard();
     showMeter(run, now);
     if (!player.isPlaying) showTable($("table"), run, now);
     this.tell(now);
@@ -69,7 +70,7 @@ export class Display {
 
   // Says what happens at this moment of the run, or else this.
   narrate(otherwise) {
-    const { sentence } = this.player;
+    const sentence = this.player.sentenceAt(this.player.place);
     say(sentence?.text ?? otherwise, sentence?.mark === "verdict");
   }
 
@@ -84,9 +85,10 @@ export class Display {
   }
 
   choose(thing) {
-    if (!this.run) return;
+    if (!this.run || !thing) return;
+    this.chosen = thing;
     this.player.pause();
-    explain(explanationOf(this.run, thing, this.player.now));
+    explain(() => explanationOf(this.run, thing, this.player.now));
   }
 
   goTo(time) {

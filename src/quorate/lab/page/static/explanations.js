@@ -35,12 +35,27 @@ export const KEYS = {
     ["left, right", "one step back or forward"],
     [".", "the next unusual moment"],
     ["0 to 9", "what this replica has executed"],
-    ["tab, enter", "who has heard whom"],
+    ["tab, enter", "press a button, or explain a label"],
     ["escape", "close this"],
   ],
 };
 
-export function explanationOf(run, { flight, ballot, node }, now) {
+export const NO_SURPRISE = {
+  title: "No surprise ahead",
+  why: "Nothing unusual happens in the rest of this run. A fault, a lie or a view change would be a surprise.",
+};
+
+export function explanationOf(run, { flight, ballot, node, phase, kinds, view, wait, proposal }, now) {
+  if (phase) return { title: phase, why: kinds.map((kind) => MESSAGES[kind][0]).join(" "), rule: MESSAGES[kinds[0]][1] };
+  if (wait) return { title: wait, why: "Nothing that is drawn happens here, so the figure skips this time." };
+  if (view !== undefined) {
+    const why = `Replicas take turns as the primary. From here on it is the turn of replica ${run.views.primaryOf(view)}.`;
+    return { title: `View ${view} begins`, why, rule: "NV-4" };
+  }
+  if (proposal) {
+    const why = `A primary has proposed this for sequence number ${proposal.number}. A1 is the first request of client A.`;
+    return { title: `Proposal ${quoted(run, proposal.digest)}`, why, rule: "PP-1" };
+  }
   if (flight) return explainFlight(run, flight, now);
   if (ballot) return explainBallot(run, ballot, now);
   return node < run.n ? explainReplica(run, node, now) : explainClients(run);

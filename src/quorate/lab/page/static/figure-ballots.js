@@ -78,17 +78,9 @@ function drawBallot(figure, ballot, begin, isStacked) {
   const box = figure.room.take(size.width, HEIGHT, places, x < 0 ? size.width / 3 : size.width);
   if (!box) return;
   const { kind, by, view, number, request } = ballot;
-  const group = figure.keep(`ballot ${[kind, by, view, number, request]}`, "labels", () => {
-    const made = shape("g", {
-      class: "label ballot",
-      tabindex: 0,
-      role: "button",
-      "data-about": JSON.stringify({ kind, by, view, number, request }),
-    });
-    made.addEventListener("click", () => figure.choose({ ballot }));
-    made.addEventListener("keydown", ({ key }) => key === "Enter" && figure.choose({ ballot }));
-    return made;
-  });
+  const group = figure.keep(`ballot ${[kind, by, view, number, request]}`, "labels", { ballot }, () =>
+    shape("g", { class: "label ballot", "data-about": JSON.stringify({ kind, by, view, number, request }) }),
+  );
   const status = statusOf(figure.run, ballot, state, figure.now);
   const key = JSON.stringify([state, status, size.hasWords]);
   if (group.dataset.key !== key) group.replaceChildren(...parts(figure.run, ballot, state, status, size));
@@ -119,10 +111,11 @@ function signOf(status, { count, isDone }, needed) {
 
 function parts(run, ballot, state, status, { step, dots, hasWords, width }) {
   const { kind, by, needed } = ballot,
-    { votes, ignored, count, isDone } = state;
+    { votes, ignored, count, lacksProposal, isDone } = state;
+  const matching = lacksProposal ? `${count - 1} matching and the proposal that they stand for,` : `${count} matching`;
   const outcome = isDone ? (ballot.step.isFalse ? "fooled" : "done") : "";
   const found = [
-    shape("title", {}, `${capital(nameOf(run, by))}, ${kind}: ${count} matching of ${needed} needed, ${status}`),
+    shape("title", {}, `${capital(nameOf(run, by))}, ${kind}: ${matching} of ${needed} needed, ${status}`),
     shape("rect", { y: -HEIGHT / 2, width, height: HEIGHT, rx: HEIGHT / 2, class: outcome }),
   ];
   for (let replica = 0; replica < run.n; replica++) {

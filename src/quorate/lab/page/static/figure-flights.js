@@ -35,14 +35,14 @@ function drawFlight(figure, flight) {
   const along = (start, control, whole) => start + 2 * share * (1 - share) * control + share * share * whole;
   const [x2, y2] = [along(x1, cx, dx), along(y1, cy, dy)];
   const age = place - landed;
-  const group = figure.keep(`flight ${flight.id}`, "lines", () => buildLine(figure, flight));
+  const group = figure.keep(`flight ${flight.id}`, "lines", { flight }, () => buildLine(figure, flight));
   const fate = isLost ? " lost" : flight.isUnreported ? " unreported" : "";
   set(group, { class: `flight story-${flight.story} ${age < 0 ? "flying" : age < 0.8 ? "fresh" : "past"}${fate}` });
   const d = `M${x1} ${y1}Q${x1 + cx * share} ${y1 + cy * share} ${x2} ${y2}`;
   for (const line of group.querySelectorAll("path")) set(line, { d });
   const isRefused = isLost || figure.run.isInVain(flight, figure.now);
   if (flight.isUnreported && !isRefused && age >= 0) return; // a head on the lane would say that it has arrived
-  const head = figure.keep(`head ${flight.id} ${isRefused}`, isRefused ? "crosses" : "heads", () =>
+  const head = figure.keep(`head ${flight.id} ${isRefused}`, isRefused ? "crosses" : "heads", { flight }, () =>
     isRefused
       ? shape("path", { d: "M-5 -5L5 5M-5 5L5 -5", class: "cross" })
       : shape("circle", { r: 4.5, class: `head story-${flight.story}` }),
@@ -62,7 +62,7 @@ function drawNote(figure, flight, x, y) {
   const width = widthOf(flight.m, 10);
   const box = figure.room.take(width, 14, [[x - width, y]], width / 2);
   if (!box) return;
-  const note = figure.keep(`note ${flight.id}`, "labels", () =>
+  const note = figure.keep(`note ${flight.id}`, "labels", { flight }, () =>
     shape("text", { class: `label note story-${flight.story}`, "font-size": 10 }, flight.m),
   );
   set(note, { x: box.x, y: box.y + 11 });
@@ -70,15 +70,13 @@ function drawNote(figure, flight, x, y) {
 
 function buildLine(figure, flight) {
   const title = `${flight.m} from ${nameOf(figure.run, flight.from)} to ${nameOf(figure.run, flight.to)}`;
-  const group = shape(
+  return shape(
     "g",
     { "data-kind": flight.m, "data-number": flight.n ?? "", "data-digest": flight.d ?? "" },
     shape("path", { class: "path" }),
     shape("path", { class: "hit" }),
     shape("title", {}, title),
   );
-  group.addEventListener("click", () => figure.choose({ flight }));
-  return group;
 }
 
 // A request carries its name, and a proposal its sequence number too.
@@ -105,7 +103,7 @@ function drawToken(figure, flight, text, x, y) {
     width / 2,
   );
   if (!box) return;
-  const token = figure.keep(`token ${flight.id}`, "labels", () =>
+  const token = figure.keep(`token ${flight.id}`, "labels", { flight }, () =>
     shape(
       "g",
       { class: `label token story-${flight.story}` },

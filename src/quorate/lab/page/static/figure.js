@@ -11,7 +11,11 @@ const TOP = 40;
 
 export class Figure {
   constructor(svg, choose) {
-    Object.assign(this, { svg, choose, layers: {}, drawn: new Map(), width: 0, height: 0 });
+    Object.assign(this, { svg, layers: {}, drawn: new Map(), width: 0, height: 0 });
+    const open = ({ target }) => choose(target.closest("[data-explained]")?.thing);
+    // While the run plays, a part may have moved on before the button is released.
+    svg.addEventListener("mousedown", (event) => event.button === 0 && open(event));
+    svg.addEventListener("keydown", (event) => event.key === "Enter" && open(event));
     for (const name of ["lanes", "back", "lines", "heads", "crosses", "labels"]) {
       this.layers[name] = shape("g", { class: name });
       svg.append(this.layers[name]);
@@ -71,7 +75,7 @@ export class Figure {
     drawBallots(this);
     drawHeadings(this);
     drawFlights(this);
-    const cursor = this.keep("now", "back", () => shape("line", { class: "now", y1: TOP - 6, y2: this.height }));
+    const cursor = this.keep("now", "back", null, () => shape("line", { class: "now", y1: TOP - 6, y2: this.height }));
     set(cursor, { x1: this.x(this.now), x2: this.x(this.now) });
     for (const [key, part] of this.drawn) {
       if (this.kept.has(key)) continue;
@@ -80,10 +84,16 @@ export class Figure {
     }
   }
 
-  // The element for this key. It is built once, and removed when a drawing does not ask for it.
-  keep(key, layer, build) {
+  // The element for this key. It is built once, and removed when a drawing does not ask for it. A click on it
+  // explains `thing`.
+  keep(key, layer, thing, build) {
     this.kept.add(key);
-    if (!this.drawn.has(key)) this.drawn.set(key, this.layers[layer].appendChild(build()));
+    if (!this.drawn.has(key)) {
+      const part = Object.assign(build(), { thing });
+      part.toggleAttribute("data-explained", Boolean(thing));
+      if (layer === "labels") set(part, { tabindex: 0, role: "button" });
+      this.drawn.set(key, this.layers[layer].appendChild(part));
+    }
     return this.drawn.get(key);
   }
 
@@ -91,7 +101,7 @@ export class Figure {
     for (const [place, deed] of this.run.deeds.entries()) {
       const node = this.run.victimOf(deed);
       if (deed.t > this.now || node === undefined) continue;
-      const band = this.keep(`deed ${place}`, "back", () =>
+      const band = this.keep(`deed ${place}`, "back", { node }, () =>
         shape("rect", { class: `trouble ${deed.what}`, height: 36, rx: 6 }),
       );
       const x = deed.t <= this.run.start ? -20 : Math.max(-20, this.x(deed.t));

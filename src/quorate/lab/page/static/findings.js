@@ -23,13 +23,16 @@ export function showFindings(run, evidence, now, actions) {
       isOver: entry.deed.until <= now || isGone(run, entry.deed.who, now),
       counts: run.liarsAt(now).includes(entry.deed.who),
       remedy: remedyOf(run, entry.lie, now),
+      does: entry.lie && deedOf(entry.lie, run.views.primaryAt(now) === entry.deed.who),
     }));
+  const tooMany = !verdict && run.liarsAt(now).length > run.f ? run.liarsAt(now).length : 0;
   const isPrimed = run.flights.some(({ t, d }) => t <= now && run.labels.get(d)?.endsWith("′"));
   const texts = liars.flatMap(({ lie, remedy, seen }) => [lie?.does, remedy, ...seen.map(({ text }) => text)]);
   const terms = termsIn(texts.join(" ") + (isPrimed ? "′" : ""));
   $("findings").hidden = !liars.length && !verdict && !waits.length;
-  refresh($("findings"), [liars, waits, terms, verdict, verdict?.t <= now, Boolean(actions.showScene)], () => [
+  refresh($("findings"), [liars, tooMany, waits, terms, verdict, verdict?.t <= now, Boolean(actions.showScene)], () => [
     ...(verdict ? [judgement(verdict, now, actions)] : []),
+    ...(tooMany ? [whyNoSplit(run, tooMany, actions)] : []),
     ...waits.map((text) => element("p", { className: "waits" }, text)),
     ...(liars.length ? [element("h2", {}, "Who lies, and how do the others know?")] : []),
     ...describePast(run, liars.filter(({ isOver }) => isOver)),
@@ -67,6 +70,14 @@ function judgement({ t, what, text }, now, { goTo }) {
   );
 }
 
+// Two quorums must share only liars, so it takes as many as they share.
+function whyNoSplit({ n, quorum }, count, { showSplit }) {
+  const needed = 2 * quorum - n;
+  const text = `${count} of ${n} replicas lie, but the honest ones have not diverged. For that, two proposals for one number each need a quorum, so ${needed} liars must vote for both. Give the lie that “plots with all other liars” to ${needed} replicas, the primary among them. `;
+  const offer = showSplit ? [button("Show me a divergence", () => showSplit(needed))] : [];
+  return element("p", { className: "no-split" }, text, ...offer);
+}
+
 // One line for each former liar, however many lies it has told.
 function describePast(run, past) {
   return [...new Set(past.map(({ name }) => name))].map((name) => {
@@ -80,12 +91,12 @@ function describePast(run, past) {
 }
 
 function describeLiar(run, liar, actions) {
-  const { name, how, lie, remedy } = liar;
+  const { name, how, does, remedy } = liar;
   return element(
     "div",
     {},
     element("span", { className: "liar" }, `${name} lies. `),
-    lie ? `${capital(deedOf(lie))} ` : `${how}. `,
+    does ? `${capital(does)} ` : `${how}. `,
     element("span", { className: "known" }, remedy),
     element("ul", {}, ...itemsOf(run, liar, actions).map((parts) => element("li", {}, ...parts))),
   );

@@ -1,5 +1,7 @@
 // Reads the lines of a run file.
 
+import { notify } from "./notice.js";
+
 // A liar may send any integer of 64 bits, and JavaScript would round it. This one is printed and saved with its own digits.
 class LargeInteger extends Number {
   constructor(digits) {
@@ -26,9 +28,16 @@ function exactly(_key, value, { source } = {}) {
   return large.get(source);
 }
 
+// The lines before the first broken one. The visitor is told if that is not the whole run.
 export function parseLines(text) {
-  return text
-    .split("\n")
-    .filter(Boolean)
-    .map((line) => (/\d{16}/.test(line) ? JSON.parse(line, exactly) : JSON.parse(line)));
+  const lines = [];
+  for (const line of text.split("\n").filter((each) => each.trim())) {
+    try {
+      lines.push(/\d{16}/.test(line) ? JSON.parse(line, exactly) : JSON.parse(line));
+    } catch {
+      break;
+    }
+  }
+  if (lines.at(-1)?.k !== "end") notify(`This run is cut short or damaged after line ${lines.length}, and plays up to there`);
+  return lines;
 }

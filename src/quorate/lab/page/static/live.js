@@ -59,7 +59,8 @@ export class Live {
     const { player, run } = this.display;
     if (player.place < player.end) this.endedAt = performance.now();
     const isSeen = !run?.flights.length || performance.now() > this.endedAt + LINGER;
-    return (this.isWanted || isSeen) && $("card").hidden && !$("choice").open;
+    const isReading = !$("card").hidden && this.display.chosen?.node === undefined; // a node is in the next picture too
+    return (this.isWanted || isSeen) && !isReading && !$("choice").open;
   }
 
   async look(turn) {

@@ -1,7 +1,8 @@
 // The page: which screen is shown.
 
 import { ask, takeKey } from "./api.js";
-import { closeCard, listen } from "./controls.js";
+import { closeCard } from "./card.js";
+import { listen } from "./controls.js";
 import { Display } from "./display.js";
 import { $ } from "./dom.js";
 import { Guide } from "./guide.js";
@@ -57,6 +58,10 @@ addEventListener("hashchange", () => {
 addEventListener("unhandledrejection", (event) => {
   event.preventDefault();
   notify(event.reason.message);
+});
+// A tab leads back to where its screen was left.
+document.querySelector("header").addEventListener("click", () => {
+  document.querySelector("nav a[aria-current]")?.setAttribute("href", location.hash || "#");
 });
 takeKey();
 listen(display, () => screens.break.link);

@@ -16,7 +16,9 @@ export function buildNodes(run, choose, open) {
   refresh($("nodes"), cluster, () =>
     nodes.map((node) => nameplate(run, node, choose, (node < run.n || isSimulated) && open)),
   );
-  refresh($("logs"), cluster, () => nodes.map(() => element("div", { className: "log" })));
+  refresh($("logs"), cluster, () =>
+    nodes.map((node) => element("div", { className: "log", onclick: () => choose({ node }) })),
+  );
 }
 
 function nameplate(run, node, choose, open) {

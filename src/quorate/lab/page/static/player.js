@@ -23,12 +23,17 @@ export class Player {
   }
 
   get now() {
-    return Math.round(this.pace.time(this.place) * 1000) / 1000; // so that a time and its place lead to each other
+    return this.timeAt(this.place);
+  }
+
+  timeAt(place) {
+    return Math.round(this.pace.time(place) * 1000) / 1000; // so that a time and its place lead to each other
   }
 
   // The last thing that was told. Something unusual is not drowned by what happens at the same moment.
-  get sentence() {
-    const past = this.told.filter((entry) => entry.t <= this.now);
+  sentenceAt(place) {
+    const now = this.timeAt(place);
+    const past = this.told.filter((entry) => entry.t <= now);
     const last = past[past.length - 1] ?? null;
     if (!last || last.mark) return last;
     const moment = this.pace.place(last.t) - 0.25;
@@ -102,14 +107,16 @@ export class Player {
   }
 
   back() {
-    const earlier = this.told.filter((entry) => this.pace.place(entry.t) < this.place - 0.3);
-    this.seek(earlier.length ? this.pace.place(earlier[earlier.length - 1].t) + 0.01 : this.begin);
+    const text = this.sentenceAt(this.place)?.text;
+    const places = this.told.map((entry) => this.pace.place(entry.t) + 0.01);
+    this.seek(places.findLast((place) => place < this.place && this.sentenceAt(place)?.text !== text) ?? this.begin);
   }
 
   nextUnusual() {
     const next = this.told.find((entry) => entry.mark && this.pace.place(entry.t) > this.place + 0.05);
-    if (next) this.seek(this.pace.place(next.t) + 0.01);
-    return next;
+    const isAhead = next && this.pace.place(next.t) <= this.end;
+    if (isAhead) this.seek(this.pace.place(next.t) + 0.01);
+    return isAhead;
   }
 }
 

@@ -5,7 +5,7 @@ import { counted, replicas } from "./words.js";
 
 const CHIPS = 3;
 
-export function showPosition(run, now) {
+export function showPosition(run, now, choose) {
   const view = run.views.at(now),
     last = run.roundAt(now);
   // A view change of a live cluster may take long, and the numbers that are executed meanwhile are not drawn.
@@ -13,11 +13,11 @@ export function showPosition(run, now) {
   const round = last && told?.t > last.end && told.before > last.number ? null : last;
   const number = round?.number ?? Math.max(numberBefore(run, now), told?.before ?? 0);
   const proposed = [...new Set(round?.proposals.filter(({ t }) => t <= now).map(({ digest }) => digest))];
-  const chips = proposed.slice(0, CHIPS).map((digest) => [run.storyOf(number, digest), run.labelOfDigest(digest)]);
+  const chips = proposed.slice(0, CHIPS).map((digest) => [run.storyOf(number, digest), run.labelOfDigest(digest), digest]);
   const fact = (name, value, ...more) => element("span", {}, `${name} `, element("b", {}, String(value)), ...more);
-  const chip = ([story, label], place) => [
+  const chip = ([story, label, digest], place) => [
     place ? " or " : " ",
-    element("span", { className: `chip story-${story}` }, label),
+    element("span", { className: `chip story-${story}`, onclick: () => choose({ proposal: { number, digest } }) }, label),
   ];
   const earlier = chips.length && round.view !== view ? ` (proposed in view ${round.view})` : "";
   const more = proposed.length > CHIPS ? ` or ${proposed.length - CHIPS} more` : "";

@@ -81,7 +81,8 @@ export function duration(microseconds) {
 }
 
 // What a liar does, as the end of a sentence.
-export function deedOf(lie) {
+export function deedOf(lie, isPrimary) {
+  if (lie.group === "leads" && !isPrimary) return lie.as_backup ? `it ${lie.as_backup}` : `whenever it is the primary, it ${lie.does}`;
   return `${{ leads: "as the primary, ", "takes over": "as a new primary, " }[lie.group] ?? ""}it ${lie.does}`;
 }
 

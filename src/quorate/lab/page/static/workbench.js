@@ -2,6 +2,7 @@
 
 import { ask } from "./api.js";
 import { chooseDeed, randomLie } from "./breaking.js";
+import { closeCard } from "./card.js";
 import { say, title } from "./display.js";
 import { $, button, element, refill } from "./dom.js";
 import { findEvidence } from "./evidence.js";
@@ -102,6 +103,7 @@ export class Workbench {
     }
     Object.assign(this, { experiment: found.experiment, end: found.end });
     if (isNew) history.pushState(null, "", `#/break/${encode(this.experiment)}`);
+    closeCard(); // it is about another run
     this.take(found.lines, { time });
     this.display.player.whenNearEnd = () => this.goOn();
     if (!isCalm()) this.display.player.play();
@@ -135,6 +137,7 @@ export class Workbench {
     const actions = {
       goTo: (time) => display.goTo(time),
       showScene: this.screen === "break" && ((lie) => this.showScene(lie)),
+      showSplit: this.screen === "break" && ((count) => this.showSplit(count)),
     };
     let evidence;
     const tell = (now) => {
@@ -161,6 +164,13 @@ export class Workbench {
         ? this.experiment.deeds.map((each) => (goesOn(each) ? { ...each, until: at } : each))
         : [...this.experiment.deeds, { ...deed, at, ...(lasts ? { until: at + lasts } : {}) }];
     await this.begin([{ ...this.experiment, deeds }], at);
+  }
+
+  // A new run in which the primary and its accomplices, so many liars in all, make the honest replicas diverge.
+  async showSplit(count) {
+    const [lie] = this.known.lies.get("collude").scene.deeds;
+    const deeds = Array.from({ length: count }, (_, who) => ({ ...lie, who }));
+    await this.begin([{ ...FIRST, replicas: this.experiment.replicas, deeds }], lie.at);
   }
 
   // A new run in which this lie has its occasion, shown from the moment at which it begins.
