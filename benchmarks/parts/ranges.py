@@ -12,7 +12,7 @@ import quorate
 from benchmarks.measurement import MeasurementFailed, Metric, Sample
 from benchmarks.rounds import Options, Rows, alternate
 from quorate.core.ports import Context
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.json_calls import encode_call
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.wire.calls import Returned, decode_answer
@@ -50,7 +50,7 @@ class Sorted(Unsorted):
 
 def _filled(cls: type[Any], entries: int) -> Callable[[str], Sample]:
     """Fill an object, and return a function that measures one of its methods."""
-    service, turns = ObjectsService({cls.__name__: kind_of(cls)}), count(entries + _SMALL, _CALLS)
+    service, turns = ObjectsService({cls.__name__: class_info(cls)}), count(entries + _SMALL, _CALLS)
 
     def seconds_of(method: str, first: int, size: int) -> float:
         operation = encode_call(cls.__name__, "measured", method, {"first": first, "size": size})

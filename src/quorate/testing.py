@@ -42,7 +42,7 @@ from quorate.messages.access import STATE_FORMAT, Grant
 from quorate.messages.codec import encode
 from quorate.messages.members import Member
 from quorate.messages.protocol import Request
-from quorate.objects.declaration.classes import kind_of, kinds_in
+from quorate.objects.declaration.classes import class_info, class_infos_in
 from quorate.objects.declaration.methods import finish
 from quorate.objects.determinism.agreed_values import PATCHES
 from quorate.objects.determinism.environment import environment
@@ -105,16 +105,16 @@ class _Service(ObjectsService):
         if source in self._classes:
             return
         module = source if isinstance(source, ModuleType) else sys.modules.get(source.__module__)
-        own = [] if isinstance(source, ModuleType) else [kind_of(source)]
-        found = [*kinds_in(getattr(module, "__dict__", {})).values(), *own]
-        classes = self._classes | dict.fromkeys(kind.cls for kind in found)
-        service_of(getattr(module, "__name__", ""), {kind.full_name: kind for kind in found})  # validates the classes
+        own = [] if isinstance(source, ModuleType) else [class_info(source)]
+        found = [*class_infos_in(getattr(module, "__dict__", {})).values(), *own]
+        classes = self._classes | dict.fromkeys(info.cls for info in found)
+        service_of(getattr(module, "__name__", ""), {info.full_name: info for info in found})  # validates the classes
         self._classes = classes
-        for problem in unsupported_annotations({kind.full_name: kind for kind in found}):
+        for problem in unsupported_annotations({info.full_name: info for info in found}):
             warn(problem, stacklevel=1)
-        kinds = kinds_in({str(number): cls for number, cls in enumerate(classes)})
-        files = {kind.names.get("__file__") or "" for kind in kinds.values() if not kind.is_built_in}
-        self.active.replace_classes(kinds, [Path(file).read_bytes() for file in files if Path(file).is_file()])
+        infos = class_infos_in({str(number): cls for number, cls in enumerate(classes)})
+        files = {info.names.get("__file__") or "" for info in infos.values() if not info.is_built_in}
+        self.active.replace_classes(infos, [Path(file).read_bytes() for file in files if Path(file).is_file()])
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         answer = LocalAnswer(super()._raised(error, index, has_types, state_format))
@@ -125,8 +125,8 @@ class _Service(ObjectsService):
         """Replay steps to find non-determinism, unless all classes are built in."""
         return (
             []
-            if all(kind.is_built_in for kind in self.active.kinds.values())
-            else find_differences(self.active.kinds, steps, self.authority)
+            if all(info.is_built_in for info in self.active.class_infos.values())
+            else find_differences(self.active.class_infos, steps, self.authority)
         )
 
     def allow_patches(self) -> None:

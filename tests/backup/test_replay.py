@@ -17,7 +17,7 @@ from quorate.errors import ConfigurationError
 from quorate.messages.protocol import Checkpoint
 from quorate.messages.records import Forget
 from quorate.messages.tree import NodeKind
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.service import service_of
 from quorate.objects.wire.calls import Call, encode
 from quorate.redis.engine import RedisService
@@ -79,7 +79,7 @@ class Logged:
 
 
 def test_messages_are_formatted_at_the_default_level_of_replicas(caplog, monkeypatch):
-    service = service_of(__name__, {"Logged": kind_of(Logged)})
+    service = service_of(__name__, {"Logged": class_info(Logged)})
     group = Group(4, Settings(), service=service)
     with caplog.at_level(logging.INFO):
         group.submit(group.request((encode([Call("Logged", "a", "log", [])]),), group.open_session(0, 1), 1))

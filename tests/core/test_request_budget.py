@@ -13,7 +13,7 @@ from quorate.core.ports import Context
 from quorate.core.replica import Replica
 from quorate.files import tools as files
 from quorate.files.engine.service import FileService
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.wire.calls import Call, encode
 from quorate.redis.engine import RedisService
@@ -100,10 +100,10 @@ class Verbose:
 
 
 def test_the_log_level_of_a_replica_does_not_change_the_count(caplog):
-    operations, counted = [encode([Call(kind_of(Verbose).name, "a", "add", [key])]) for key in range(5)], []
+    operations, counted = [encode([Call(class_info(Verbose).name, "a", "add", [key])]) for key in range(5)], []
     for level in logging.INFO, logging.DEBUG:
         caplog.set_level(level, __name__)
-        service = ObjectsService({kind_of(Verbose).name: kind_of(Verbose)})
+        service = ObjectsService({class_info(Verbose).name: class_info(Verbose)})
         counted.append(list(counts(service, service.execute, operations)))
     assert "3: [3], 4: [4]" in caplog.text
     assert counted[0] == counted[1]

@@ -9,7 +9,7 @@ import msgspec
 
 from quorate import batteries
 from quorate.core.ports import Context
-from quorate.objects.declaration.classes import kinds_in
+from quorate.objects.declaration.classes import class_infos_in
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.wire.calls import Call
 
@@ -37,7 +37,7 @@ def operation_of(random):
 
 def record(seed, state_format, count=1500):
     """A digest of all answers, and of the state after every hundred calls."""
-    random, service, digest = Random(seed), ObjectsService(kinds_in(vars(batteries))), sha256()
+    random, service, digest = Random(seed), ObjectsService(class_infos_in(vars(batteries))), sha256()
     time = 1_800_000_000_000_000
     for number in range(1, count + 1):
         time += random.randrange(1, 300_000)

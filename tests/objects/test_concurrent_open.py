@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from random import Random
 
 import quorate
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.proxy.opened import open_object
 
 
@@ -35,4 +35,4 @@ def test_a_record_class_may_change_at_any_line():
         open_object(Hall, "a", None)
     finally:
         sys.settrace(before)
-    assert kind_of(Hall).scope.find("Seat", __name__).cls is Seat
+    assert class_info(Hall).scope.find("Seat", __name__).cls is Seat

@@ -15,7 +15,7 @@ import pytest
 import quorate
 from quorate.legacy.format_2.classes import Method as Format2Method
 from quorate.messages.access import STATE_FORMAT
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.testing import LocalCluster
 from support.objects.coordination_model import Worker, judge
 from support.samples import short_and_long
@@ -385,7 +385,7 @@ def test_a_client_side_parameter_is_in_the_signature_but_unknown_to_replicas(cls
     mock = getattr(create_autospec(cls, instance=True), name)
     mock(5, **{parameter: 1})
     mock.assert_called_once_with(5, **{parameter: 1})
-    assert parameter not in kind_of(cls).methods[name].types
+    assert parameter not in class_info(cls).methods[name].types
     with pytest.raises(TypeError, match="length"):
         Format2Method(cls, name, getattr(cls, name)).read_arguments(msgspec.msgpack.encode([5, 1]))
 

@@ -17,7 +17,7 @@ import pytest
 
 import quorate
 from quorate.cli.check import warnings_of
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.declarations import unsupported_annotations
 from quorate.testing import LocalCluster
 from support.objects.replica import Replica, call_json
@@ -368,7 +368,7 @@ class Odd:
 
 
 def test_what_cannot_be_enforced_or_stored_is_named_and_refused():
-    warnings = unsupported_annotations({cls.__name__: kind_of(cls) for cls in (Odd, Book, Account)})
+    warnings = unsupported_annotations({cls.__name__: class_info(cls) for cls in (Odd, Book, Account)})
     places = [
         "Odd.link",
         "Odd.last",

@@ -13,7 +13,7 @@ import pytest
 import quorate
 from quorate.core.ports import Context
 from quorate.objects.declaration.builtin_methods import DELETE, FIELDS
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.values import codec
 from quorate.objects.wire.calls import WITH_TYPES, Call, encode_plain
@@ -152,15 +152,15 @@ CALLS: list[tuple[str, tuple[object, ...]]] = [
 
 
 def call(kind, name, method, arguments):
-    known = kind_of(Counter if kind == "Counter" else Desk).methods.get(method)
+    known = class_info(Counter if kind == "Counter" else Desk).methods.get(method)
     bound = dict(zip([*(known.types if known else ()), "more"], arguments, strict=False))
     return Call(f"tests:{kind}", name, method, msgspec.Raw(codec.write(bound)))
 
 
 def service(is_compiled: bool) -> ObjectsService:
-    kinds = {kind.name: kind for kind in map(kind_of, (Desk, Counter, Diver))}
+    infos = {info.name: info for info in map(class_info, (Desk, Counter, Diver))}
     with patch("quorate.objects.engine.service.native", SimpleNamespace(is_used=is_compiled)):
-        return ObjectsService(kinds)
+        return ObjectsService(infos)
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -11,7 +11,7 @@ import pytest
 import quorate
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.determinism.module_values import ModuleValues
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.values import codec
@@ -115,15 +115,15 @@ def store_of(hint, make):
     ],
 )
 def test_guard_5_hooks_of_values_have_one_recursion_limit(hint, make, method, monkeypatch):
-    kind, context = kind_of(store_of(hint, make)), Context(b"c" * 32, 1, b"", 1)
-    monkeypatch.setattr(kind, "module_values", ModuleValues([]))  # then the fast path also reports exceptions
+    info, context = class_info(store_of(hint, make)), Context(b"c" * 32, 1, b"", 1)
+    monkeypatch.setattr(info, "module_values", ModuleValues([]))  # then the fast path also reports exceptions
 
     def operation(name):
         arguments = codec.write({"value": make()} if name == "argument" else {})
-        return encode_plain([WITH_TYPES, Call(kind.name, "a", name, msgspec.Raw(arguments))])
+        return encode_plain([WITH_TYPES, Call(info.name, "a", name, msgspec.Raw(arguments))])
 
     def run(path):
-        service, repeated = ObjectsService({kind.name: kind}), operation(method)
+        service, repeated = ObjectsService({info.name: info}), operation(method)
         assert service.execute(operation("set_entry"), context) == RETURNED_NONE
         LIMITS.clear()
         return [call_nested(getattr(service, path), repeated, context) for _ in range(2)], set(LIMITS)
@@ -146,7 +146,7 @@ class Cycle:
 
 
 def test_a_hook_that_opens_its_own_object_does_not_recurse_without_end():
-    service, context = ObjectsService({"Cycle": kind_of(Cycle)}), Context(b"c" * 32, 1, b"", 1)
+    service, context = ObjectsService({"Cycle": class_info(Cycle)}), Context(b"c" * 32, 1, b"", 1)
     fill = encode_plain([WITH_TYPES, Call("Cycle", "a", "fill", msgspec.Raw(b"\x80"))])
     assert service.execute(fill, context) == RETURNED_NONE
     assert isinstance(decode_answer(service.execute(fill, context)), RaisedWithTypes)

@@ -19,7 +19,7 @@ import quorate
 from objects.test_declared_checks import replica_of
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.determinism.module_values import ModuleValues
 from quorate.objects.engine.output import OUTPUT
 from quorate.objects.engine.service import ObjectsService
@@ -228,7 +228,7 @@ CLASSES = Simple, Ordinary, Large, Varied
 
 
 def new_service():
-    service = ObjectsService({cls.__name__: kind_of(cls) for cls in CLASSES})
+    service = ObjectsService({cls.__name__: class_info(cls) for cls in CLASSES})
     service.reply_bytes_max = 1000
     return service
 
@@ -245,7 +245,7 @@ def history(seed, state_format, *, is_fast, request_size):
     with patch.object(OUTPUT, "emit", lambda line: seen.append(line[1:])), patch.object(OUTPUT, "replayed_until", 0):
         for number in range(1200):
             cls = random.choice(CLASSES)
-            method = random.choice(sorted(kind_of(cls).methods))
+            method = random.choice(sorted(class_info(cls).methods))
             each = operation(cls.__name__, method, random.choice([*range(10), True]), random.choice("ab"))
             if number % request_size == 0:
                 prefixes = (b"Ordinary/a", b"Simple/") if number // 20 % 3 == 0 else ()
@@ -265,8 +265,8 @@ def test_it_gives_what_the_general_path_gives(has_module_values, state_format, m
     seed = state_format + 2 * has_module_values
     if not has_module_values:  # then the fast path also reports exceptions
         for cls in CLASSES:
-            monkeypatch.setattr(kind_of(cls), "module_values", ModuleValues([]))
-        monkeypatch.delitem(kind_of(Ordinary).methods, "share")
+            monkeypatch.setattr(class_info(cls), "module_values", ModuleValues([]))
+        monkeypatch.delitem(class_info(Ordinary).methods, "share")
     expected = history(seed, state_format, is_fast=False, request_size=1)
     assert history(seed, state_format, is_fast=True, request_size=1) == expected
     assert history(seed, state_format, is_fast=True, request_size=20) == expected
@@ -308,7 +308,7 @@ def test_the_check_of_an_argument_has_the_same_effects_and_recursion_limit():
 
 
 def test_a_call_that_raises_takes_it(monkeypatch):
-    monkeypatch.setattr(kind_of(Simple), "module_values", ModuleValues([]))
+    monkeypatch.setattr(class_info(Simple), "module_values", ModuleValues([]))
     service, context = new_service(), Context(b"c" * 32, 1, b"", 1)
     service.execute(operation("Simple", "add", 1), context)
     with patch.object(service, "_execute", side_effect=AssertionError):

@@ -22,7 +22,7 @@ import quorate
 from objects import shop
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.active_version import VERSION_KEY
 from quorate.objects.engine.losses import losses_of_upgrade
 from quorate.objects.engine.served import Served
@@ -59,7 +59,9 @@ class Older(Replica):
     def raise_format(self):
         """A real cluster has the version of its classes in its state."""
         table, self.state_format = self.service.table, 3
-        self.service = ObjectsService(self.kinds, SimpleNamespace(present="first", kinds=lambda _: self.kinds))
+        self.service = ObjectsService(
+            self.class_infos, SimpleNamespace(present="first", class_infos=lambda _: self.class_infos)
+        )
         for key in table:
             self.service.table.put(key, table.get(key))
         self.service.table.put(VERSION_KEY, "first")
@@ -233,8 +235,8 @@ def line(hint):
 def test_what_was_stored_without_types_keeps_its_meaning(before, after, objection):
     def served(hint):
         namespace = {"__annotations__": {"x": hint | None}, "x": None}
-        kinds = {"Till": kind_of(quorate.replicated(type("Till", (), namespace)))}
-        return Served(kinds, updated(Catalogue(lenient="first"), kinds, "second", STATE_FORMAT)[0], lambda _: kinds)
+        infos = {"Till": class_info(quorate.replicated(type("Till", (), namespace)))}
+        return Served(infos, updated(Catalogue(lenient="first"), infos, "second", STATE_FORMAT)[0], lambda _: infos)
 
     found = "".join(losses_of_upgrade(MemoryRows(), served(before), served(after), STATE_FORMAT))
     assert objection in found if objection else not found

@@ -14,7 +14,7 @@ import quorate
 from quorate.cli.objects import _call, _parse
 from quorate.core.ports import Context
 from quorate.legacy.words import bind_words
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine import inspection
 from quorate.objects.engine.inspection import CLASSES, SHOW
 from quorate.objects.engine.words import WORDS
@@ -231,7 +231,7 @@ def test_a_model_takes_the_extras_that_it_allows(replica_of):
 def test_an_unknown_field_is_reported_for_the_record_that_the_tag_names():
     words = [_parse('order={"type": "Sell", "limit": 2}')]
     with pytest.raises(TypeError, match="Sell has only these fields: type, amount"):
-        bind_words(kind_of(Market).methods["echo"], words, Scope())
+        bind_words(class_info(Market).methods["echo"], words, Scope())
 
 
 def test_values_are_printed_without_their_classes():

@@ -7,7 +7,7 @@ import pytest
 
 import quorate
 from quorate.core.ports import Context
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.wire.calls import Call, Raised, decode_answer, encode
 
@@ -33,7 +33,7 @@ def operation(method, argument):
 @pytest.mark.parametrize("exists", [False, True])
 def test_a_query_says_so_and_an_ordered_call_has_no_result(exists) -> None:
     """The extension calls the methods of an object that exists."""
-    service = ObjectsService({"Book": kind_of(Book)})
+    service = ObjectsService({"Book": class_info(Book)})
     if exists:
         service.execute(operation("grow", 1), CONTEXT)
 

@@ -5,7 +5,7 @@ import pytest
 
 import quorate
 from quorate.core.ports import Context
-from quorate.objects.declaration.classes import kinds_in
+from quorate.objects.declaration.classes import class_infos_in
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.wire.calls import Call, encode, encode_all
 
@@ -27,7 +27,7 @@ class Large:
 
 
 def sums(kind, values, method="execute"):
-    service, found = ObjectsService(kinds_in(globals())), []
+    service, found = ObjectsService(class_infos_in(globals())), []
     for value in values:
         service.stored_checksums[0] = 0
         operation = encode_all([Call(kind, "a", "set", msgspec.Raw(encode([value])))], ())

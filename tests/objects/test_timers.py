@@ -261,7 +261,7 @@ def test_no_timer_outlasts_its_object_through_an_upgrade_and_restarts(monkeypatc
             tick(replica, 0)
             if has_restarts and step % 25 == 0:
                 nodes = nodes_of(replica.service, step, digest_of(replica.service, step))
-                replica.service = ObjectsService(replica.kinds)
+                replica.service = ObjectsService(replica.class_infos)
                 replica.service.install(step, {node.path: node.data for node in nodes if node.kind is NodeKind.LEAF})
         while replica.service.next_deadline() == 0:
             tick(replica, 0)

@@ -11,7 +11,7 @@ import pytest
 
 import quorate
 from quorate import batteries, errors
-from quorate.objects.declaration.classes import kinds_in
+from quorate.objects.declaration.classes import class_infos_in
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "reference" / "python.md").read_text()
@@ -31,10 +31,10 @@ def test_the_page_is_up_to_date() -> None:
 
 def test_every_public_name_and_every_method_of_a_ready_made_class_is_there() -> None:
     assert [name for name in quorate.__all__ if not section(name)] == []
-    for kind in kinds_in(vars(batteries)).values():
-        of_client = (name for name in vars(kind.cls) if name[0] != "_" and callable(getattr(kind.cls, name)))
-        named = {name for name in (*kind.methods, *of_client) if not name.startswith("__")}
-        assert set(re.findall(r"^- `(\w+)\(", section(kind.cls.__name__), re.MULTILINE)) == named
+    for info in class_infos_in(vars(batteries)).values():
+        of_client = (name for name in vars(info.cls) if name[0] != "_" and callable(getattr(info.cls, name)))
+        named = {name for name in (*info.methods, *of_client) if not name.startswith("__")}
+        assert set(re.findall(r"^- `(\w+)\(", section(info.cls.__name__), re.MULTILINE)) == named
 
 
 def test_everyday_methods_come_before_those_for_gateways() -> None:

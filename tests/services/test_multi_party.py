@@ -24,7 +24,7 @@ from quorate.files.protocol import operations as files
 from quorate.files.protocol.calls import Call, encode_call
 from quorate.messages import access as op
 from quorate.messages.members import encode_members
-from quorate.objects.declaration.classes import kinds_in
+from quorate.objects.declaration.classes import class_infos_in
 from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.proxy.opened import deletion, open_object, perform
@@ -145,7 +145,7 @@ def system_operations(group, random):
 
 def object_operations(random):
     arguments = {"*names": {"after": None, "count": 9}, "*show": {"field": None, "cursor": None, "limit": 9}}
-    for kind, name in [
+    for info, name in [
         ("Account", "oslo"),
         ("Account", "lima"),
         ("Book", "main"),
@@ -154,14 +154,14 @@ def object_operations(random):
             named = {"version": "ab"} if method == "*switch" else arguments.get(method, {})
             has_types = method != "*switch" and random.random() < 0.7
             written = codec.write(named) if has_types else calls.encode(list(named.values()))
-            yield calls.encode_plain([*[calls.WITH_TYPES] * has_types, (kind, name, method, msgspec.Raw(written))])
+            yield calls.encode_plain([*[calls.WITH_TYPES] * has_types, (info, name, method, msgspec.Raw(written))])
 
 
 @BOTH_RULES
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 10))])
 def test_one_member_with_all_its_keys_changes_only_what_the_ledger_allows(rules, seed, ledger):
-    kinds = kinds_in(vars(ledger))
-    group, random = Consortium(rules, lambda: ObjectsService(kinds)), Random(seed)
+    infos = class_infos_in(vars(ledger))
+    group, random = Consortium(rules, lambda: ObjectsService(infos)), Random(seed)
     books = {name: Key(group, name).open(ledger.Book, "main") for name in OWNERS}
     for name in ("oslo", "riga", "lima"):
         Key(group, name).open(ledger.Account, name).open()
@@ -216,7 +216,7 @@ class Door:
 
 @BOTH_RULES
 def test_a_new_owner_reaches_the_fast_path_and_a_replica_that_fetched_the_state(rules):
-    group = Consortium(rules, lambda: ObjectsService(kinds_in({"Door": Door})))
+    group = Consortium(rules, lambda: ObjectsService(class_infos_in({"Door": Door})))
     door = Key(group, "lima-app").open(Door, "a")
     assert [door.enter(), door.enter()] == ["lima"] * 2
     group.stopped = {3}

@@ -37,7 +37,7 @@ from quorate.services import loading
 
 service = getattr(loading, sys.argv[1])("shop.bank", Settings())
 service.versions.keep_in(Path())
-print(service.first_version, service.sampled_kinds)
+print(service.first_version, service.sampled_classes)
 """
 
 

@@ -22,7 +22,7 @@ from quorate.objects.code.archive import Archive, version_of
 from quorate.objects.code.sources import path_below_root, split, whole_source
 from quorate.objects.code.versions import stage
 from quorate.objects.declaration.builtin_methods import SWITCH, VERSION
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.engine.inspection import READ_CATALOGUE
 from quorate.objects.engine.plan import Plan, plan_upgrade
 from quorate.objects.proxy.opened import call_of_service, results_of, written
@@ -96,7 +96,7 @@ def _lines_by_file(module: Path, source: bytes) -> dict[str, list[str]]:
     }
 
 
-def _classes_on_disk(client: AsyncClient, module: str) -> dict[str, Kind]:
+def _classes_on_disk(client: AsyncClient, module: str) -> dict[str, ClassInfo]:
     if client.configuration.service != module:
         raise ConfigurationError(f"this cluster replicates {client.configuration.service}, not {module}")
     return try_version(module, path_of(module))
@@ -104,8 +104,8 @@ def _classes_on_disk(client: AsyncClient, module: str) -> dict[str, Kind]:
 
 async def preview(client: AsyncClient, module: str, timeout: float) -> Plan:
     """Return the changes that `switch` would make. Raises RequestFailed if the replicas are known to refuse them."""
-    kinds = _classes_on_disk(client, module)
-    plan = await _plan(client, kinds, version_of(whole_source(path_of(module))), timeout)
+    infos = _classes_on_disk(client, module)
+    plan = await _plan(client, infos, version_of(whole_source(path_of(module))), timeout)
     if plan.objections:
         raise RequestFailed(f"the upgrade would be refused: {'; '.join(plan.objections)}")
     return plan
@@ -118,13 +118,13 @@ async def state_format_of(client: AsyncClient, timeout: float) -> int:
     return state_format
 
 
-async def _plan(client: AsyncClient, kinds: dict[str, Kind], version: str, timeout: float) -> Plan:
+async def _plan(client: AsyncClient, infos: dict[str, ClassInfo], version: str, timeout: float) -> Plan:
     """Plan an upgrade against the cluster's class catalogue."""
     operation = encode_plain([("", "", READ_CATALOGUE.name, ())])
     answer = decode_answer(await client.ask_later(operation, only_reads=True, timeout=timeout))
     if not isinstance(answer, Returned):
         raise RequestFailed("nothing was changed: the replicas do not describe their classes")
-    plan = plan_upgrade(read_catalogue(answer.values[0]), kinds, version, await state_format_of(client, timeout / 2))
+    plan = plan_upgrade(read_catalogue(answer.values[0]), infos, version, await state_format_of(client, timeout / 2))
     if plan.unreadable:
         raise RequestFailed(f"nothing was changed: {'; '.join(plan.unreadable)}")
     return plan
@@ -140,17 +140,17 @@ async def switch(client: AsyncClient, module: str, timeout: float, show: Callabl
 
     *show* gets the plan before anything is approved. It may raise, and returns whether it has waited for an answer.
     """
-    kinds = _classes_on_disk(client, module)  # a version that cannot be used would stop all replicas
+    infos = _classes_on_disk(client, module)  # a version that cannot be used would stop all replicas
     version = staged_version(module)
     async with _within(timeout):
         if (running := await running_version(client)) == version:
             standing = await standing_of(client, timeout / 2)
             if pending := await pending_version(client, standing):
                 await client.access.permit_version(version)  # revokes the other version's approval
-            plan = await _plan(client, kinds, version, timeout)
+            plan = await _plan(client, infos, version, timeout)
             return Switched(module, version, is_new=False, taken_back=pending or None, plan=plan)
         left_out = await refuse_unless_staged(client, version, timeout / 2)
-        plan = await _plan(client, kinds, version, timeout)
+        plan = await _plan(client, infos, version, timeout)
     has_waited = show(plan := plan._replace(warnings=[*plan.warnings, *left_out]))
     async with _within(timeout):
         if has_waited:

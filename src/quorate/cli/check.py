@@ -21,7 +21,7 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError
 from quorate.host.service_import import import_service
 from quorate.objects.code.sources import files_of, imported_by_name, path_below_root, root_of, syntax_errors
-from quorate.objects.declaration.classes import kinds_in, namesakes_in
+from quorate.objects.declaration.classes import class_infos_in, namesakes_in
 from quorate.objects.determinism.outline import module_in
 from quorate.objects.determinism.static_analysis import Finding, examine_files, replicated_classes
 from quorate.objects.engine.declarations import unsupported_annotations
@@ -100,7 +100,7 @@ def warnings_of(service: str) -> list[str]:
     warnings = [_line_of(finding) for finding in _examine(path_of(service))[1]]
     with suppress(ConfigurationError):  # the caller reports that later, with its context
         load_service(service)
-        warnings += unsupported_annotations(kinds_in(vars(import_service(service))))
+        warnings += unsupported_annotations(class_infos_in(vars(import_service(service))))
     return warnings
 
 
@@ -142,9 +142,9 @@ def _not_served(module: str, path: Path) -> list[Finding]:
     files = {file.relative_to(root_of(path)).as_posix(): file.read_bytes() for file in modules} | files_of(path)
     errors = syntax_errors(files)
     files = {file: files[file] for file in files if file not in errors and module_in(file).startswith(f"{module}.")}
-    kinds = kinds_in(vars(import_service(module)))
-    kinds |= namesakes_in((sys.modules[name] for name in map(module_in, files) if name in sys.modules), kinds)
-    classes = [kind.cls for kind in kinds.values()]
+    infos = class_infos_in(vars(import_service(module)))
+    infos |= namesakes_in((sys.modules[name] for name in map(module_in, files) if name in sys.modules), infos)
+    classes = [info.cls for info in infos.values()]
     served = {(base.__module__, base.__name__) for cls in classes for base in cls.__mro__}
     remedy = f"write `from {{}} import {{}}` in {path_below_root(path)}"
     return [
@@ -157,17 +157,17 @@ def _not_served(module: str, path: Path) -> list[Finding]:
 def _run(module: str) -> tuple[list[str], list[str]]:
     """Test a module with generated calls. Return the problems found, and the methods for which no call returned."""
     load_service(module)  # raises if the module is unusable
-    kinds = kinds_in(vars(import_service(module)))
+    infos = class_infos_in(vars(import_service(module)))
     random = Random(1)
-    calls = [sample_call(kinds, random) for _ in range(_CALLS)]
+    calls = [sample_call(infos, random) for _ in range(_CALLS)]
     returned, exceeded = dry_run(module, [operation for operation, _ in calls])
     harmless = calls if exceeded is None else calls[: len(returned)]
     findings = run_twice(module, [operation for operation, _ in harmless], garbage=False) if harmless else []
     problems = list(dict.fromkeys(_describe(calls[min(one.index, _CALLS - 1)][1], one) for one in findings))
-    problems += unsorted_sets(kinds) + unsupported_annotations(kinds)
+    problems += unsorted_sets(infos) + unsupported_annotations(infos)
     if exceeded is not None:
         problems.append(f"{_describe_excess(*calls[len(returned)], exceeded)}; no further calls were made")
-    methods = {method.title for kind in kinds.values() if not kind.is_built_in for method in kind.methods.values()}
+    methods = {method.title for info in infos.values() if not info.is_built_in for method in info.methods.values()}
     return problems, sorted(methods - {title for _, title in compress(calls, returned)})
 
 

@@ -9,7 +9,7 @@ from quorate import batteries
 from quorate.http import integers
 from quorate.http.problems import KINDS, MEDIA_TYPE
 from quorate.http.requests import EVENTS, HEADERS
-from quorate.objects.declaration.classes import kinds_in
+from quorate.objects.declaration.classes import class_infos_in
 from quorate.objects.engine.inspection import describe_methods
 from quorate.objects.json.json_schema import Schema, Schemas, add_component, object_schema
 
@@ -44,8 +44,8 @@ def document(described: dict[str, Any], title: str, root: str, *, has_token: boo
     """Describe the user's classes, or the ready-made ones if there are none. *root* is the gateway's path."""
     version = described["version"] or quorate.__version__
     if not described["methods"]:
-        kinds = {kind.name: kind for kind in kinds_in(vars(batteries)).values()}
-        described = describe_methods(kinds, Schemas(hides_excluded=False))
+        infos = {info.name: info for info in class_infos_in(vars(batteries)).values()}
+        described = describe_methods(infos, Schemas(hides_excluded=False))
     schemas = dict(described["components"])
     problem = {MEDIA_TYPE: {"schema": add_component(schemas, "Problem", lambda _: _PROBLEM)}}
     paths = {f"/{one['class']}/{{object-name}}/{one['name']}": _path(one, schemas) for one in described["methods"]}

@@ -24,7 +24,7 @@ from unittest.mock import patch
 
 from quorate.contract.authority import Authority
 from quorate.core.ports import Context
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.determinism.environment import set_portable
 from quorate.objects.engine.naming import Fields, Target, targets_of
 from quorate.objects.engine.served import Served
@@ -43,13 +43,15 @@ class Step(NamedTuple):
     context: Context
 
 
-def find_differences(kinds: dict[str, Kind], steps: Iterable[Step], authority: Authority | None = None) -> list[str]:
+def find_differences(
+    infos: dict[str, ClassInfo], steps: Iterable[Step], authority: Authority | None = None
+) -> list[str]:
     """Replay *steps* from an empty state. Returns the first difference of each method."""
     reader, writer = Pipe(duplex=False)
     with reader, writer, warnings.catch_warnings(action="ignore"):  # Python warns of a fork if there are threads
         if not (child := os.fork()):
             try:
-                writer.send(_replay(kinds, steps, authority or Authority()))
+                writer.send(_replay(infos, steps, authority or Authority()))
             finally:
                 os._exit(0)
         try:
@@ -62,11 +64,11 @@ def find_differences(kinds: dict[str, Kind], steps: Iterable[Step], authority: A
             os.waitpid(child, 0)
 
 
-def _replay(kinds: dict[str, Kind], steps: Iterable[Step], authority: Authority) -> list[str]:
+def _replay(infos: dict[str, ClassInfo], steps: Iterable[Step], authority: Authority) -> list[str]:
     _isolate()
     set_portable(True)
     signal.signal(signal.SIGALRM, signal.SIG_DFL)
-    service = _Twice(kinds, authority)
+    service = _Twice(infos, authority)
     for operation, context in steps:
         signal.setitimer(signal.ITIMER_REAL, _STEP_SECONDS_MAX)
         with suppress(Exception, SystemExit):  # as at a replica (GUARD-1)
@@ -80,8 +82,8 @@ def _replay(kinds: dict[str, Kind], steps: Iterable[Step], authority: Authority)
 class _Twice(ObjectsService):
     """A service that runs each operation and timer twice, first as a dry run, and records any differences."""
 
-    def __init__(self, kinds: dict[str, Kind], authority: Authority) -> None:
-        super().__init__(kinds)
+    def __init__(self, infos: dict[str, ClassInfo], authority: Authority) -> None:
+        super().__init__(infos)
         self.authority = authority
         self.differences: Final[dict[tuple[tuple[str, str], ...], str]] = {}
         self._is_dry = False

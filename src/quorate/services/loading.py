@@ -22,7 +22,7 @@ from quorate.messages.access import STATE_FORMAT
 from quorate.objects.code.archive import Archive
 from quorate.objects.code.sources import files_of, imported_by_name, syntax_errors
 from quorate.objects.code.versions import Versions, fallback_versions
-from quorate.objects.declaration.classes import Kind, kinds_in
+from quorate.objects.declaration.classes import ClassInfo, class_infos_in
 from quorate.objects.engine.service import ObjectsService, service_of
 from quorate.objects.schema.migrations import Catalogue, updated
 from quorate.services.registry import BUILT_IN, SHORT_NAMES, describe
@@ -107,16 +107,16 @@ def resume_service(name: str, settings: Settings, replica: Path | None = None) -
         path = source_of(name) or Path(f"{name.replace('.', '/')}.py").absolute()
         for version in fallback_versions(Archive(path, replica)):
             with suppress(NotReady, ConfigurationError):
-                versions = Versions(name, path, _kinds_of, kept=version)
+                versions = Versions(name, path, _class_infos_of, kept=version)
                 versions.archive.replica = replica
-                service = service_of(name, versions.kinds(version), versions)()
+                service = service_of(name, versions.class_infos(version), versions)()
                 fields = {"why": str(error), "meanwhile": "the version that is in force goes on from its kept copy"}
                 logging.getLogger("quorate").warning("classes-unusable", extra={"fields": fields})
                 return with_settings(settings, service)
         raise
 
 
-def try_version(name: str, path: Path) -> dict[str, Kind]:
+def try_version(name: str, path: Path) -> dict[str, ClassInfo]:
     """Load and return the classes on disk. Raises ConfigurationError unless they work at startup and in an upgrade."""
     load_service(name)
     if path.suffix != ".py":
@@ -126,16 +126,16 @@ def try_version(name: str, path: Path) -> dict[str, Kind]:
     for file, error in syntax_errors({file: files[file] for file in files if file in imported}).items():
         raise ConfigurationError(f"service {name!r}: {file}, line {error.lineno or 1}: {error.msg}; mend it")
     try:
-        versions = Versions(name, path, _kinds_of)
-        first = updated(Catalogue(), versions.kinds(versions.present), "", STATE_FORMAT)
+        versions = Versions(name, path, _class_infos_of)
+        first = updated(Catalogue(), versions.class_infos(versions.present), "", STATE_FORMAT)
         versions.load_again()
-        if updated(Catalogue(), versions.kinds(versions.present), "", STATE_FORMAT) != first:
+        if updated(Catalogue(), versions.class_infos(versions.present), "", STATE_FORMAT) != first:
             raise NotReady(f"{path.name} has other classes when it is imported again")
     except NotReady as error:
         remedy = "a running replica imports it after another version, so importing it twice has to work"
         remedy = "; ".join(getattr(error.__cause__, "__notes__", [remedy]))
         raise ConfigurationError(f"{error}; {remedy}") from error
-    return versions.kinds(versions.present)
+    return versions.class_infos(versions.present)
 
 
 def service_named(word: str) -> str:
@@ -180,17 +180,17 @@ def _service_of(name: str, module_name: str) -> Callable[[], ObjectsService]:
     search_current_folder()
     path = source_of(name)
     if path is None or path.suffix != ".py":
-        return service_of(name, _kinds_of(_module(name, module_name)))
-    versions = Versions(name, path, _kinds_of)
-    kinds = versions.kinds(versions.present)
-    if not kinds:
+        return service_of(name, _class_infos_of(_module(name, module_name)))
+    versions = Versions(name, path, _class_infos_of)
+    infos = versions.class_infos(versions.present)
+    if not infos:
         for title, cls in vars(sys.modules[module_name]).items():
             if isinstance(cls, type) and cls.__module__ == module_name and all(hasattr(cls, one) for one in _METHODS):
                 raise ConfigurationError(f"{name} has no replicated class. Did you mean --service {name}:{title}?")
-    return service_of(name, kinds, versions)
+    return service_of(name, infos, versions)
 
 
-def _kinds_of(module: ModuleType) -> dict[str, Kind]:
+def _class_infos_of(module: ModuleType) -> dict[str, ClassInfo]:
     """The replicated classes of a module, and with them those that come with Quorate."""
-    own = kinds_in(vars(module))
-    return own and own | kinds_in(vars(importlib.import_module("quorate.batteries")))
+    own = class_infos_in(vars(module))
+    return own and own | class_infos_in(vars(importlib.import_module("quorate.batteries")))

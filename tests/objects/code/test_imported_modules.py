@@ -300,7 +300,7 @@ def test_only_for_a_version_of_an_older_quorate_is_the_remedy_to_find_its_import
     write({"till.py": till(fee="2")}, 0)
     stage(module)
     with pytest.raises(NotReady, match="tariff") as raised:
-        Versions("till", module, lambda module: {}).kinds(first)
+        Versions("till", module, lambda module: {}).class_infos(first)
     assert (".imports" in str(raised.value)) == is_old
 
 

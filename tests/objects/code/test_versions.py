@@ -67,10 +67,10 @@ class Machine:
 
     def ask(self, method: str, *arguments: Any, **rights: Any) -> Any:
         """The result of a call, of the account "alice" unless it concerns the service; or the exception."""
-        kind, name = ("", "") if method in OF_SERVICE else ("Account", "alice")
+        info, name = ("", "") if method in OF_SERVICE else ("Account", "alice")
         self.number += 1
         context = Context(b"c" * 32, self.number, b"s" * 32, self.number, **rights)
-        call = Call(kind, name, method, msgspec.Raw(encode(list(arguments))))
+        call = Call(info, name, method, msgspec.Raw(encode(list(arguments))))
         answer = decode_answer(self.service.execute(encode_all([call], ()), context))
         return decode_one(answer)
 
@@ -204,12 +204,12 @@ def test_versions_are_kept_beside_the_module(machine: Machine) -> None:
 def load_version(machine: Machine) -> None:
     """The version that was edited is none."""
     machine.service.versions._known.clear()
-    machine.service.versions.kinds(machine.first)
+    machine.service.versions.class_infos(machine.first)
 
 
 def test_a_version_that_was_not_staged_is_not_offered_and_is_kept_once_it_is_used(machine: Machine) -> None:
     """`quorate upgrade` goes by what replicas offer. This file is untried here, and the next edit loses it."""
     machine.path.write_text(SECOND)
     assert _versions_of(machine.service) == [machine.first]
-    machine.service.versions.kinds(second := version_of(SECOND.encode()))
+    machine.service.versions.class_infos(second := version_of(SECOND.encode()))
     assert _versions_of(machine.service) == sorted([machine.first, second])

@@ -30,7 +30,7 @@ import quorate
 from quorate.core.ports import Context
 from quorate.errors import NotReady
 from quorate.messages.access import STATE_FORMAT
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.determinism import interception
 from quorate.objects.determinism.agreed_values import PATCHES
 from quorate.objects.engine.json_calls import encode_call
@@ -168,7 +168,7 @@ def test_an_unknown_interpreter_is_not_patched(monkeypatch, target, value, probl
     monkeypatch.setattr(target, value)
     with pytest.raises(NotReady, match=f"{problem}.*local_values"):
         PATCHES.apply()
-    service = ObjectsService({"LocalProbe": kind_of(LocalProbe)})
+    service = ObjectsService({"LocalProbe": class_info(LocalProbe)})
     operation = encode_call("LocalProbe", "a", "show", {"expression": "1"})
     answer = service.execute(operation, Context(b"", 0, b"", 1, state_format=STATE_FORMAT))
     assert isinstance(decode_answer(answer), Returned)

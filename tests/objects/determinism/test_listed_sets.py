@@ -8,7 +8,7 @@ import pydantic
 import pytest
 
 import quorate
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.plan import unsorted_sets
 from quorate.services.loading import try_version
 
@@ -87,9 +87,9 @@ def test_a_set_whose_order_differs_between_processes_is_refused(element, differi
 
         if may_have_address:
             with pytest.raises(TypeError, match=r"the set in Ticket\.labels in another order.*make it a list"):
-                kind_of(Desk).check()
+                class_info(Desk).check()
         else:
-            kind_of(Desk).check()
+            class_info(Desk).check()
 
 
 def test_a_computed_field_counts_like_any_other():
@@ -106,7 +106,7 @@ def test_a_computed_field_counts_like_any_other():
         tickets: quorate.Log[Ticket] = quorate.Log()
 
     with pytest.raises(TypeError, match=r"the set in Ticket\.labels"):
-        kind_of(Desk).check()
+        class_info(Desk).check()
 
 
 MADE_IN_A_METHOD = """

@@ -11,7 +11,7 @@ from objects.like_python import prelude
 from quorate import native
 from quorate.core.ports import Context
 from quorate.objects.declaration.builtin_methods import SWITCH
-from quorate.objects.declaration.classes import kinds_in
+from quorate.objects.declaration.classes import class_infos_in
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.proxy.opened import call_of_service, open_object, perform
 from quorate.services.conformance.walk import leaves_of
@@ -145,13 +145,13 @@ class Versions:
     def sources(self, version):
         return {}
 
-    def kinds(self, version):
-        return kinds_in(self.names(version))
+    def class_infos(self, version):
+        return class_infos_in(self.names(version))
 
 
 def start(versions, *, is_native):
     with patch.object(native, "is_used", native.is_used and is_native):
-        return ObjectsService(versions.kinds("0"), versions)
+        return ObjectsService(versions.class_infos("0"), versions)
 
 
 def charged(service, operation, context):

@@ -10,7 +10,7 @@ from typing import ClassVar
 import pytest
 
 import quorate
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.proxy.opened import open_object
 from support.objects.replica import Replica
 
@@ -37,7 +37,7 @@ class Note:
 
 def test_each_object_has_fields_of_its_own():
     """Python 3.14 stores annotations differently. If no fields are found, objects share the class's defaults."""
-    assert kind_of(Cart).fields == ("owner", "items", "later")
+    assert class_info(Cart).fields == ("owner", "items", "later")
     replica = Replica(Cart)
     assert open_object(Cart, "alice", replica).add("gin") == ["gin"]
     assert open_object(Cart, "bob", replica).add("tea") == ["tea"]
@@ -59,5 +59,5 @@ def test_annotations_may_name_a_class_that_is_declared_below():
     class Book:
         title: str
 
-    assert kind_of(Shelf).fields == ("books",)
+    assert class_info(Shelf).fields == ("books",)
     assert open_object(Shelf, "one", Replica(Shelf)).add(Book("Emma")) == [Book("Emma")]

@@ -2,7 +2,7 @@
 
 import quorate
 from quorate.native.replica import replica_for
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.service import ObjectsService
 from quorate.redis.tools import redis_operation
 from quorate.state import ImmutableCodec
@@ -113,7 +113,7 @@ class Shelf:
 
 
 def objects():
-    return ObjectsService({kind.name: kind for kind in map(kind_of, (Tally, Shelf))})
+    return ObjectsService({info.name: info for info in map(class_info, (Tally, Shelf))})
 
 
 def fastest(number, configuration, service, authenticator, **named):

@@ -77,7 +77,7 @@ class Bank(Replica):
         answer = decode_answer(self.ask(encode_plain([("", "", READ_CATALOGUE.name, ())]), False))
         catalogue, version = read_catalogue(answer.values[0]), self.write(body, head)
         try:
-            return plan_upgrade(catalogue, self.service.versions.kinds(version), version, self.state_format)
+            return plan_upgrade(catalogue, self.service.versions.class_infos(version), version, self.state_format)
         finally:
             self.service.try_version(version)  # returns to the modules in force
 

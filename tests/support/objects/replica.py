@@ -10,7 +10,7 @@ import quorate
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects.declaration.builtin_methods import NAMES
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.json_calls import NO_CLASSES, describe_error, encode_call
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.proxy.opened import call_of_all, deletion, open_object, perform
@@ -37,8 +37,8 @@ class Replica:
     state_format = STATE_FORMAT
 
     def __init__(self, *classes: type) -> None:
-        self.kinds = {kind.name: kind for kind in map(kind_of, classes)}
-        self.service = ObjectsService(self.kinds)
+        self.class_infos = {info.name: info for info in map(class_info, classes)}
+        self.service = ObjectsService(self.class_infos)
         self.time = 1_800_000_000_000_000
         self.number = 0
         self.prefixes: tuple[bytes, ...] = ()

@@ -130,7 +130,7 @@ class ClassCallers(BaseWorkload):
         """Each caller's client and timeout in seconds."""
         self._service = service
         self._sampler = _classes(service)
-        self._kinds = self._sampler.sampled_kinds
+        self._kinds = self._sampler.sampled_classes
         self._random = Random(f"calls {seed}")
         self._objects: list[ObjectModel] = []
         self._records: list[OperationRecord] = []

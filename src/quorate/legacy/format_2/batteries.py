@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Final, Generic, TypeVar
 
 from quorate.objects.containers import Map
-from quorate.objects.declaration.classes import Kind, kind_of, reads, replicated
+from quorate.objects.declaration.classes import ClassInfo, class_info, reads, replicated
 from quorate.objects.surroundings import next_token
 from quorate.objects.surroundings import now as agreed_time
 
@@ -171,21 +171,21 @@ class Queue(Generic[T]):
         self.returns = min((taken.until for taken in self.hidden.values()), default=None)
 
 
-_EARLIER: Final = {cls.__name__: kind_of(cls) for cls in (Lock, Semaphore, Election, Queue)}
+_EARLIER: Final = {cls.__name__: class_info(cls) for cls in (Lock, Semaphore, Election, Queue)}
 
 
-def as_it_was(kind: Kind) -> tuple[type, tuple[str, ...]]:
-    """The class that runs for *kind*, and its fields. A user's subclass of a ready-made class gets the earlier methods
+def as_it_was(info: ClassInfo) -> tuple[type, tuple[str, ...]]:
+    """The class that runs for *info*, and its fields. A user's subclass of a ready-made class gets the earlier methods
     between its own and those of today."""
-    bases = (base for base in kind.cls.__mro__ if base.__module__ == "quorate.batteries" and base.__name__ in _EARLIER)
+    bases = (base for base in info.cls.__mro__ if base.__module__ == "quorate.batteries" and base.__name__ in _EARLIER)
     today = next(bases, None)
     if today is None:
-        return kind.cls, kind.fields
+        return info.cls, info.fields
     earlier = _EARLIER[today.__name__]
-    if today is kind.cls:
+    if today is info.cls:
         return earlier.cls, earlier.fields
-    members: dict[str, object] = dict.fromkeys(name for name in kind_of(today).methods if name[0] != "_")
+    members: dict[str, object] = dict.fromkeys(name for name in class_info(today).methods if name[0] != "_")
     members |= {name: member for name, member in vars(earlier.cls).items() if not name.startswith("__")}
     between = type(today.__name__, (today,), members | {"__annotations__": earlier.hints})
-    own = (name for name in kind.fields if name not in kind_of(today).fields)
-    return replicated(type(kind.cls.__name__, (kind.cls, between), {})), (*earlier.fields, *own)
+    own = (name for name in info.fields if name not in class_info(today).fields)
+    return replicated(type(info.cls.__name__, (info.cls, between), {})), (*earlier.fields, *own)

@@ -88,13 +88,13 @@ class Method:
         return text
 
 
-class Kind:
+class ClassInfo:
     """What is known of a replicated class."""
 
-    def __init__(self, kind: classes.Kind) -> None:
-        self.cls, self.fields = batteries.as_it_was(kind)
+    def __init__(self, info: classes.ClassInfo) -> None:
+        self.cls, self.fields = batteries.as_it_was(info)
         self.defaults: Final = {name: getattr(self.cls, name) for name in self.fields}
-        self._upgrade: Final = kind.upgrades.get("")
+        self._upgrade: Final = info.upgrades.get("")
 
     @cached_property
     def _hints(self) -> dict[str, Any]:
@@ -245,13 +245,13 @@ def shape_of(hints: dict[str, Any]) -> str:
 
 
 @cache
-def in_format_2(kind: classes.Kind) -> Kind:
+def in_format_2(info: classes.ClassInfo) -> ClassInfo:
     """A class as that format has it. Raises TypeError if it uses what came later."""
-    found = Kind(kind)
+    found = ClassInfo(info)
     try:
         found.check()
     except TypeError as error:
-        raise TypeError(f"{kind.cls.__name__} needs a newer state format ({error}): run `quorate upgrade`") from None
+        raise TypeError(f"{info.cls.__name__} needs a newer state format ({error}): run `quorate upgrade`") from None
     return found
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from quorate.core.ports import Context
-from quorate.legacy.format_2.classes import EVERY, Kind, Method, in_format_2
+from quorate.legacy.format_2.classes import EVERY, ClassInfo, Method, in_format_2
 from quorate.legacy.format_2.containers import Map
 from quorate.objects.containers.names import NAMES_MAX
 from quorate.objects.declaration import classes
@@ -15,23 +15,23 @@ from quorate.objects.rows import ChangedRows
 from quorate.objects.wire.calls import Call, encode
 
 
-def method_of(kinds: Mapping[str, classes.Kind], call: Call) -> tuple[Kind, Method]:
+def method_of(infos: Mapping[str, classes.ClassInfo], call: Call) -> tuple[ClassInfo, Method]:
     """What a call means. Raises LookupError if nothing."""
     if "\0" in call.name:
         raise LookupError("the name of an object has a zero byte in it")
-    if call.kind not in kinds or ":" in call.kind:
-        known = ", ".join(sorted(name for name in kinds if ":" not in name)) or "none"
+    if call.kind not in infos or ":" in call.kind:
+        known = ", ".join(sorted(name for name in infos if ":" not in name)) or "none"
         raise LookupError(f"the replicas have no replicated class {call.kind}; they have {known}")
-    kind = in_format_2(kinds[call.kind])
-    method = kind.methods.get(call.method) or EVERY.get(call.method)
+    info = in_format_2(infos[call.kind])
+    method = info.methods.get(call.method) or EVERY.get(call.method)
     if method is None:
         raise LookupError(f"{call.kind} has no method {call.method} at the replicas: is their file an older one?")
-    return kind, method
+    return info, method
 
 
-def run(kinds: Mapping[str, classes.Kind], call: Call, context: Context, rows: ChangedRows) -> bytes:
+def run(infos: Mapping[str, classes.ClassInfo], call: Call, context: Context, rows: ChangedRows) -> bytes:
     """The written result of one call. What it changes goes into *rows*."""
-    kind, method = method_of(kinds, call)
+    info, method = method_of(infos, call)
     key = f"{call.kind}/{call.name}".encode()
     if context.prefixes and not key.startswith(context.prefixes):
         raise PermissionError(f"this client may not use {call.kind} {call.name!r}")
@@ -39,19 +39,19 @@ def run(kinds: Mapping[str, classes.Kind], call: Call, context: Context, rows: C
         after, count = method.read_arguments(call.arguments)
         return encode(_names_of(call, rows).after(after, min(count, NAMES_MAX)))
     if call.method == DELETE:
-        return encode(_names_of(call, rows).pop(call.name, False) and _delete(kind, key, rows))
+        return encode(_names_of(call, rows).pop(call.name, False) and _delete(info, key, rows))
     if call.method == FIELDS:
-        return encode(rows.get(key) or kind.new)
+        return encode(rows.get(key) or info.new)
     before, changes = rows.get(key), rows.changes
-    fields = kind.read(before)
-    as_it_was = kind.as_written(before, fields)
-    target = kind.make(fields, rows, key)
+    fields = info.read(before)
+    as_it_was = info.as_written(before, fields)
+    target = info.make(fields, rows, key)
     value = method.run(target, call.arguments)
     if method.is_async:
         value = finish(value, method.title)
-    if kind.containers:
-        kind.flush(target)
-    after = kind.write(target.__dict__)
+    if info.containers:
+        info.flush(target)
+    after = info.write(target.__dict__)
     if after != as_it_was:
         rows.put(key, after)
     if rows.changes != changes:
@@ -68,9 +68,9 @@ def _names_of(call: Call, rows: ChangedRows) -> Map[str, bool]:
     return names
 
 
-def _delete(kind: Kind, key: bytes, rows: ChangedRows) -> bool:
-    made = kind.make({}, rows, key)
-    for field in kind.containers:
+def _delete(info: ClassInfo, key: bytes, rows: ChangedRows) -> bool:
+    made = info.make({}, rows, key)
+    for field in info.containers:
         made.__dict__[field].clear()
     rows.put(key, None)
     return True

@@ -25,7 +25,7 @@ from quorate.objects.code.archive import IMPORTS, NO_IMPORTS, Archive, folder_of
 from quorate.objects.code.kept_files import KeptFiles
 from quorate.objects.code.modules import Modules, taken_names
 from quorate.objects.code.sources import is_whole, root_of, whole_source
-from quorate.objects.declaration.classes import Kind, namesakes_in
+from quorate.objects.declaration.classes import ClassInfo, namesakes_in
 
 _START_NS: Final = 10 * 10**9
 """Maximum time that a replica of an older release is assumed to take from its start to archiving its code version."""
@@ -79,21 +79,25 @@ class Versions:
     """
 
     def __init__(
-        self, name: str, path: Path, kinds_of: Callable[[ModuleType], dict[str, Kind]], kept: str | None = None
+        self,
+        name: str,
+        path: Path,
+        class_infos_of: Callable[[ModuleType], dict[str, ClassInfo]],
+        kept: str | None = None,
     ) -> None:
         self._name = name
         self._path = path
-        self._kinds_of = kinds_of
+        self._class_infos_of = class_infos_of
         self.archive: Final = Archive(path)
         self._source = source = b"" if kept else whole_source(path)
         self.present: Final = kept or version_of(source)
         """The version with which the replica started."""
         self._taken = taken_names(root_of(path))  # once, so that it does not depend on the versions that came before
-        self._known: dict[str, tuple[Modules, dict[str, Kind]]] = {}
+        self._known: dict[str, tuple[Modules, dict[str, ClassInfo]]] = {}
         if kept is None:
             modules = Modules(KeptFiles(name, path, source, self._taken, is_sealed=is_whole(source)))
             modules.adopt()
-            self._known[self.present] = modules, self._kinds_in(modules)
+            self._known[self.present] = modules, self._class_infos_in(modules)
 
     def keep_in(self, replica: Path) -> None:
         """Archive all versions, including those loaded later, in the folder *replica*. Raises OSError."""
@@ -103,7 +107,7 @@ class Versions:
             with suppress(OSError):  # for live backups on this machine, and for a downgrade; it may be read-only
                 stage(self._path, self._source)
 
-    def kinds(self, version: str) -> dict[str, Kind]:
+    def class_infos(self, version: str) -> dict[str, ClassInfo]:
         """Activate a version's modules and return its classes. Raises NotReady if it is missing or cannot be loaded."""
         if version not in self._known:
             self._known[version] = self._load(version)
@@ -113,9 +117,9 @@ class Versions:
                     self.archive.keep(original if version_of(original) == version else whole_source(self._path))
                 elif self.archive.replica is not None:
                     self.archive.keep()
-        modules, kinds = self._known[version]
+        modules, infos = self._known[version]
         modules.use()
-        return kinds
+        return infos
 
     def sources(self, version: str) -> dict[str, bytes]:
         """Return the sources that a loaded version's digest covers, by module."""
@@ -127,15 +131,15 @@ class Versions:
         self._known[self.present][0].disown()
         self._known[self.present] = self._load(self.present)
 
-    def _kinds_in(self, modules: Modules) -> dict[str, Kind]:
-        kinds, files = self._kinds_of(modules.load()), modules.files
-        kinds |= namesakes_in((sys.modules[name] for name in sorted(files.paths) if name in sys.modules), kinds)
+    def _class_infos_in(self, modules: Modules) -> dict[str, ClassInfo]:
+        infos, files = self._class_infos_of(modules.load()), modules.files
+        infos |= namesakes_in((sys.modules[name] for name in sorted(files.paths) if name in sys.modules), infos)
         sources = {path.relative_to(files.root).as_posix(): text for path, text in files.sources.items()}
-        for kind in (kind for kind in kinds.values() if not kind.is_built_in):
-            kind.sources = sources
-        return kinds
+        for info in (info for info in infos.values() if not info.is_built_in):
+            info.sources = sources
+        return infos
 
-    def _load(self, version: str) -> tuple[Modules, dict[str, Kind]]:
+    def _load(self, version: str) -> tuple[Modules, dict[str, ClassInfo]]:
         files, folders = self.archive.read(), self.archive.folders
         if (source := self.archive.find(version)) is None:
             raise NotReady(
@@ -152,9 +156,9 @@ class Versions:
         whole = self.archive.with_imports(source)
         modules = Modules(KeptFiles(self._name, self._path, whole, self._taken, is_sealed=is_whole(source)))
         try:
-            kinds = self._kinds_in(modules)
-            for kind in kinds.values():
-                kind.check()
+            infos = self._class_infos_in(modules)
+            for info in infos.values():
+                info.check()
         except (Exception, SystemExit) as error:  # may be local to this machine, so never a result
             raise NotReady(f"version {version} of {self._path.name} cannot be used: {error}{mend}") from error
-        return modules, kinds
+        return modules, infos

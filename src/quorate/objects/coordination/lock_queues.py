@@ -12,7 +12,7 @@ import msgspec
 
 from quorate import features
 from quorate.locks import waiters
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import Method
 from quorate.objects.rows import Rows, encode
 from quorate.objects.storage import timers
@@ -46,9 +46,9 @@ class QueueRow(NamedTuple):
         return ([], 0) if row is None else _decode(row)
 
 
-def has_queue(kind: Kind, state_format: int) -> bool:
+def has_queue(info: ClassInfo, state_format: int) -> bool:
     """Whether clients can queue for objects of this class."""
-    return state_format >= features.FAIR_LOCKS and issubclass(kind.cls, Queued)
+    return state_format >= features.FAIR_LOCKS and issubclass(info.cls, Queued)
 
 
 def is_queue_key(key: bytes) -> bool:
@@ -84,13 +84,13 @@ WAIT: Final = Method(Queued, "*wait", _wait)
 def is_disposable(lock: Loaded, rows: Rows) -> bool:
     """Whether a lock can be deleted, because it equals a new one except for its token. User subclasses are kept, as
     their existence may matter."""
-    kind = lock.stored.kind
-    if not kind.is_built_in or rows.get(lock.key + QUEUE) is not None:
+    info = lock.stored.info
+    if not info.is_built_in or rows.get(lock.key + QUEUE) is not None:
         return False
-    if any(getattr(lock.instance, name) != getattr(kind.cls, name) for name in kind.fields if name not in kind.tokens):
+    if any(getattr(lock.instance, name) != getattr(info.cls, name) for name in info.fields if name not in info.tokens):
         return False
     # Removing an object cancels its timers, and a user's method may have set one. They are only counted by class.
-    return not any(name == kind.name and method in ("acquire", "resize") for name, method, *_ in timers.awaited(rows))
+    return not any(name == info.name and method in ("acquire", "resize") for name, method, *_ in timers.awaited(rows))
 
 
 def row_of(lock: Queued) -> QueueRow | None:

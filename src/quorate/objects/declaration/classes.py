@@ -66,7 +66,7 @@ from quorate.objects.values.scopes import OpenScope, classes_in
 _Class = TypeVar("_Class")
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
-_KIND: Final = "__quorate_kind__"
+_CLASS_INFO: Final = "__quorate_kind__"
 _OWN_SETTER: Final = "__quorate_setattr__"
 _OUTLASTS: Final = "outlasts its object"
 Token = Annotated[int, _OUTLASTS]
@@ -91,17 +91,17 @@ def replicated(cls: type[_Class]) -> type[_Class]:
     numbers, text, bytes, dates, enums, lists, tuples, dictionaries, sets, dataclasses and pydantic models. In a method,
     clocks and `random` give the values that the replicas have agreed on. It must not use files or the network.
     """
-    kind = Kind(cls)
-    if "__init__" in vars(cls) and not kind.is_dataclass:
+    info = ClassInfo(cls)
+    if "__init__" in vars(cls) and not info.is_dataclass:
         raise TypeError(
             f"{cls.__name__} has an __init__; declare its fields in the class instead, for example `balance: int = 0`"
         )
     if skipped := _constructor_of(cls):
         warn(f"{skipped} never runs for a {cls.__name__}: give the fields defaults, or use a method", stacklevel=2)
-    setattr(cls, _KIND, kind)
-    if not kind.is_dataclass:
+    setattr(cls, _CLASS_INFO, info)
+    if not info.is_dataclass:
         cls.__init__ = _initialise  # type: ignore[method-assign]
-    cls.__setattr__ = _setter_of(kind)  # type: ignore[method-assign]
+    cls.__setattr__ = _setter_of(info)  # type: ignore[method-assign]
     if cls.__repr__ is object.__repr__:
         cls.__repr__ = _describe  # type: ignore[method-assign]
     if cls.__hash__ is object.__hash__:
@@ -157,39 +157,39 @@ def migration(name: str) -> Callable[[_Function], _Function]:
 
 def is_replicated(value: object) -> TypeGuard[type]:
     """Whether this is a replicated class."""
-    return isinstance(value, type) and _KIND in vars(value)
+    return isinstance(value, type) and _CLASS_INFO in vars(value)
 
 
-def kind_of(cls: type) -> Kind:
+def class_info(cls: type) -> ClassInfo:
     """Return a replicated class's metadata. Raises TypeError for any other class."""
-    kind = getattr(cls, _KIND, None)
-    if not isinstance(kind, Kind) or kind.cls is not cls:
+    info = getattr(cls, _CLASS_INFO, None)
+    if not isinstance(info, ClassInfo) or info.cls is not cls:
         raise TypeError(f"{cls.__name__} is no replicated class: write `@quorate.replicated` above it")
-    return kind
+    return info
 
 
-def kinds_in(names: dict[str, Any]) -> dict[str, Kind]:
+def class_infos_in(names: dict[str, Any]) -> dict[str, ClassInfo]:
     """Return the replicated classes in a module's namespace, by name. If names clash, the last class gets the short
     name and the others their full names."""
-    found = [kind_of(value) for value in names.values() if is_replicated(value)]
-    kinds = {kind.name: kind for kind in found}
-    return kinds | {kind.full_name: kind for kind in found if kinds[kind.name].full_name != kind.full_name}
+    found = [class_info(value) for value in names.values() if is_replicated(value)]
+    infos = {info.name: info for info in found}
+    return infos | {info.full_name: info for info in found if infos[info.name].full_name != info.full_name}
 
 
-def namesakes_in(modules: Iterable[ModuleType], kinds: Mapping[str, Kind]) -> dict[str, Kind]:
-    """Return, by full name, the other replicated classes in *modules* that share a name with one of *kinds*. They have
+def namesakes_in(modules: Iterable[ModuleType], infos: Mapping[str, ClassInfo]) -> dict[str, ClassInfo]:
+    """Return, by full name, the other replicated classes in *modules* that share a name with one of *infos*. They have
     to be served too, as their calls would otherwise run the wrong class."""
-    taken = {f"{module_of(base)}:{base.__name__}" for kind in kinds.values() for base in kind.cls.__mro__}
+    taken = {f"{module_of(base)}:{base.__name__}" for info in infos.values() for base in info.cls.__mro__}
     namesakes = {}
-    for kind in (kind for module in modules for kind in kinds_in(vars(module)).values()):
-        if kind.name in kinds and not kind.is_built_in and kind.full_name not in taken:
+    for info in (info for module in modules for info in class_infos_in(vars(module)).values()):
+        if info.name in infos and not info.is_built_in and info.full_name not in taken:
             with suppress(TypeError, NameError):  # no client can open such a class, and kept versions have to load
-                kind.check()
-                namesakes[kind.full_name] = kind
+                info.check()
+                namesakes[info.full_name] = info
     return namesakes
 
 
-class Kind:
+class ClassInfo:
     """Metadata of a replicated class. It is computed lazily, because annotations may contain forward references."""
 
     def __init__(self, cls: type) -> None:
@@ -496,11 +496,11 @@ def _upgrades_of(cls: type, fields: Iterable[str]) -> dict[str, Callable[..., An
 
 def _initialise(self: Any, **fields: Any) -> None:
     """Make an object without a cluster: `Account(balance=3)`."""
-    kind = kind_of(type(self))
+    info = class_info(type(self))
     for name in fields:
-        if name not in kind.defaults:
-            raise TypeError(f"{kind.cls.__name__} has no field {name!r}")
-    self.__dict__.update(kind.new_fields(name for name in kind.fields if name not in fields))
+        if name not in info.defaults:
+            raise TypeError(f"{info.cls.__name__} has no field {name!r}")
+    self.__dict__.update(info.new_fields(name for name in info.fields if name not in fields))
     for name, value in fields.items():
         setattr(self, name, value)
 
@@ -510,18 +510,18 @@ def no_field(cls: type, name: str) -> AttributeError:
     return AttributeError(f"{cls.__name__} has no field {name!r}: declare it in the class, `{name}: int = 0`")
 
 
-def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
+def _setter_of(info: ClassInfo) -> Callable[[Any, str, Any], None]:
     """Build the class's `__setattr__`. It runs on every assignment, so it is kept short."""
-    cls, fields = kind.cls, frozenset(kind.fields)
+    cls, fields = info.cls, frozenset(info.fields)
 
     def set_field(self: Any, name: str, value: Any) -> None:
-        if name in (fields if type(self) is cls else kind_of(type(self)).defaults):
+        if name in (fields if type(self) is cls else class_info(type(self)).defaults):
             self.__dict__[name] = value
             if unassigned:
                 unassigned.discard(id(self))
         elif isinstance(getattr(cls, name, None), property):
             object.__setattr__(self, name, value)
-        elif name in kind_of(type(self)).unannotated and has_feature(features.UNANNOTATED_FIELDS):
+        elif name in class_info(type(self)).unannotated and has_feature(features.UNANNOTATED_FIELDS):
             self.__dict__[name] = value
         else:
             raise no_field(cls, name)
@@ -532,7 +532,7 @@ def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
         else:
             own(self, name, value)
             unassigned.discard(id(self))
-        for extra in sorted(self.__dict__.keys() - kind_of(type(self)).defaults.keys()):
+        for extra in sorted(self.__dict__.keys() - class_info(type(self)).defaults.keys()):
             set_field(self, extra, self.__dict__.pop(extra))
 
     found = (vars(base).get(_OWN_SETTER) or vars(base).get("__setattr__") for base in cls.__mro__[:-1])
@@ -544,7 +544,7 @@ def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
 
 
 def _fields_in(instance: Any) -> Iterator[tuple[str, Any]]:
-    return ((name, getattr(instance, name)) for name in kind_of(type(instance)).fields)
+    return ((name, getattr(instance, name)) for name in class_info(type(instance)).fields)
 
 
 @recursive_repr()

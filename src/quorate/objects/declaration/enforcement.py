@@ -10,7 +10,7 @@ from typing import Any, Final, get_args
 import msgspec
 
 from quorate.objects.containers.base import Contents
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import Method
 from quorate.objects.json.pydantic_json import json_validator
 from quorate.objects.validation.constraints import Check, Checks
@@ -26,10 +26,10 @@ from quorate.objects.values.scopes import Scope
 _split: Final = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
 
 
-def annotation_of(kind: Kind, field: str) -> Any:
+def annotation_of(info: ClassInfo, field: str) -> Any:
     """The whole annotation of a field, with its constraints."""
-    default = getattr(kind.cls, field)
-    return with_default(kind.hints[field], default.default if isinstance(default, dataclasses.Field) else default)
+    default = getattr(info.cls, field)
+    return with_default(info.hints[field], default.default if isinstance(default, dataclasses.Field) else default)
 
 
 def unchanged_fields(header: bytes, old: bytes, new: bytes) -> set[str]:
@@ -69,18 +69,18 @@ class Enforcement:
     """The checks of one class in a version of state format 6. A ready-made class checks only its arguments, as it
     must be able to hand out what it has accepted."""
 
-    def __init__(self, kind: Kind, scope: Scope, own_packages: Collection[str]) -> None:
-        self._kind: Final = kind
+    def __init__(self, info: ClassInfo, scope: Scope, own_packages: Collection[str]) -> None:
+        self._info: Final = info
         self._arriving: Final = Checks(scope, is_for_arguments=True)
         self._stored: Final = Checks(scope, is_for_arguments=False)
         self._parameters: Final[dict[object, dict[str, Check]]] = {}
         self._in_json: Final[dict[object, dict[str, Validator | None]]] = {}
-        for cls in kind.classes:
+        for cls in info.classes:
             watch_constructor(cls, module_of(cls).partition(".")[0] in own_packages)
-        methods = () if kind.is_built_in else kind.methods.values()
+        methods = () if info.is_built_in else info.methods.values()
         self._passed: Final = {one.function: (one, checks) for one in methods if (checks := self._checks_within(one))}
-        for name in (name for name, method in kind.methods.items() if method.function in self._passed):
-            guard(kind.cls, name)
+        for name in (name for name, method in info.methods.items() if method.function in self._passed):
+            guard(info.cls, name)
 
     def _checks_within(self, method: Method) -> dict[str, Check]:
         """The checks of arguments that another method passes. A parameter without an annotation may get anything."""
@@ -138,7 +138,7 @@ class Enforcement:
     @cached_property
     def is_quick(self) -> bool:
         """Whether the checks of stored values usually pass without knowing what a call has made or loaded."""
-        entries = (check for name in self._kind.containers for check in self._checks_of_container(name))
+        entries = (check for name in self._info.containers for check in self._checks_of_container(name))
         return all(check.is_quick for check in (*self.fields.values(), *entries) if check is not None)
 
     def parameters_of(self, method: Method) -> dict[str, Check]:
@@ -192,15 +192,15 @@ class Enforcement:
             for name, check in doubtful.items():
                 if check.constraint is not None:
                     check.constraint.enforce(copy[name])
-        self._arriving.enforce_records(one._replace(missing=[]) if self._kind.is_built_in else one for one in records)
+        self._arriving.enforce_records(one._replace(missing=[]) if self._info.is_built_in else one for one in records)
 
     @cached_property
     def fields(self) -> dict[str, Check]:
         """The checks of those fields that have any. Containers check their entries themselves."""
-        kind = self._kind
-        names = () if kind.is_built_in else (name for name in kind.fields if name not in kind.containers)
+        info = self._info
+        names = () if info.is_built_in else (name for name in info.fields if name not in info.containers)
         found = {
-            name: self._stored.of(annotation_of(kind, name), kind.types[name], self._title(name)) for name in names
+            name: self._stored.of(annotation_of(info, name), info.types[name], self._title(name)) for name in names
         }
         return {name: check for name, check in found.items() if check is not None}
 
@@ -216,7 +216,7 @@ class Enforcement:
                 check.enforce(values[name], before and partial(self._field_before, name, before))
 
     def _field_before(self, name: str, before: Callable[[], dict[str, Any]]) -> Any:
-        return values[name] if name in (values := before()) else self._kind.defaults[name]()
+        return values[name] if name in (values := before()) else self._info.defaults[name]()
 
     def with_checks(self, contents: Contents, name: str) -> Contents:
         """Add the checks of a container's keys and entries."""
@@ -224,13 +224,13 @@ class Enforcement:
         return dataclasses.replace(contents, key_check=of_key, check=of_entry)
 
     def _checks_of_container(self, name: str) -> tuple[Check | None, Check | None]:
-        kind, title = self._kind, self._title(name)
-        if kind.is_built_in or name not in kind.containers:
+        info, title = self._info, self._title(name)
+        if info.is_built_in or name not in info.containers:
             return None, None
-        hints, types = (Any, Any, *get_args(kind.hints[name]))[-2:], (ANY, ANY, *kind.types[name].parts)[-2:]
+        hints, types = (Any, Any, *get_args(info.hints[name]))[-2:], (ANY, ANY, *info.types[name].parts)[-2:]
         return self._stored.of(hints[0], types[0], f"{title}.keys()"), self._stored.of(
             hints[1], types[1], f"{title}[...]"
         )
 
     def _title(self, field: str) -> str:
-        return f"{self._kind.cls.__name__}.{field}"
+        return f"{self._info.cls.__name__}.{field}"

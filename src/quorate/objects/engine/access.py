@@ -8,7 +8,7 @@ from quorate import features
 from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.objects.declaration.builtin_methods import NAMES
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.inspection import SHOW
 from quorate.objects.engine.served import Served
@@ -28,22 +28,22 @@ def refuse_unless_open(
     if context.prefixes and not stored.key_of(call.name).startswith(context.prefixes):
         raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
     if served.kept and call.method not in (NAMES, SHOW.name):
-        _refuse_if_kept(served, stored.kind, call.name)
+        _refuse_if_kept(served, stored.info, call.name)
     is_guarded = authority.is_multi_party and context.state_format >= features.SUBCLASS_RULES
     if is_guarded and method.name in served.shortcuts[stored.name]:
         # As for an unknown method, so that clients fall back to the public ones.
-        raise LookupError(f"with multi_party, {stored.kind.name} has no {method.name}: call its public methods")
+        raise LookupError(f"with multi_party, {stored.info.name} has no {method.name}: call its public methods")
 
 
-def _refuse_if_kept(served: Served, kind: Kind, name: str) -> None:
-    for prefix, keeper in served.kept.get(kind.full_name, {}).items():
+def _refuse_if_kept(served: Served, info: ClassInfo, name: str) -> None:
+    for prefix, keeper in served.kept.get(info.full_name, {}).items():
         if name.startswith(prefix):
-            raise PermissionError(f"{keeper} keeps {kind.name} {name!r} from direct use: call {keeper}")
+            raise PermissionError(f"{keeper} keeps {info.name} {name!r} from direct use: call {keeper}")
 
 
-def why_not_deletable(served: Served, kind: Kind, authority: Authority, context: Context) -> str | None:
+def why_not_deletable(served: Served, info: ClassInfo, authority: Authority, context: Context) -> str | None:
     """Return why this client may not delete an object whose class has no `allows("delete")`, or None if it may."""
     if authority.is_multi_party:
-        remedy = "no ready-made class does" if kind.is_built_in else _NEEDS_CHECK
+        remedy = "no ready-made class does" if info.is_built_in else _NEEDS_CHECK
         return f"with multi_party the class must allow it, and {remedy}"
-    return _HAS_RULES if served.guards_deletion and not (kind.is_built_in or context.is_administrator) else None
+    return _HAS_RULES if served.guards_deletion and not (info.is_built_in or context.is_administrator) else None

@@ -13,7 +13,7 @@ from quorate.errors import NotReady
 from quorate.objects.code.versions import Versions
 from quorate.objects.coordination.leases import ABANDONED
 from quorate.objects.declaration.builtin_methods import VERSION, arguments_of_service
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.determinism.environment import set_portable
 from quorate.objects.engine.losses import losses_of_upgrade
 from quorate.objects.engine.permissions import names_caller
@@ -39,12 +39,12 @@ class ActiveVersion:
     def __init__(
         self,
         table: Table[Any],
-        kinds: dict[str, Kind],
+        infos: dict[str, ClassInfo],
         versions: Versions | None,
         on_change: Callable[[Served | None, int], None],
     ) -> None:
         self.table = table
-        self.kinds = kinds
+        self.class_infos = infos
         self.versions = versions
         self._on_change = on_change
         self.version = None if versions is None else versions.present
@@ -90,7 +90,7 @@ class ActiveVersion:
             return
         version = self.table.get(VERSION_KEY) or self.first_version or self.versions.present
         try:
-            self.kinds, self.version = self.versions.kinds(version), version
+            self.class_infos, self.version = self.versions.class_infos(version), version
         except NotReady as error:
             self.trouble = str(error)
             raise
@@ -101,14 +101,17 @@ class ActiveVersion:
         row = rows.get(CATALOGUE)
         catalogue = Catalogue(lenient=self._version_of_format_2()) if row is None else read_catalogue(row)
         if self.version is None or catalogue.version != self.version:
-            catalogue, _ = updated(catalogue, self.kinds, self.version or "", state_format)
+            catalogue, _ = updated(catalogue, self.class_infos, self.version or "", state_format)
         written = write_catalogue(catalogue)
         if written != row and catalogue.classes:
             rows.put(CATALOGUE, written)
         if self.served is None or self._catalogue_row != written:
-            use = (lambda _: self.kinds) if self.versions is None else self.versions.kinds
+            use = (lambda _: self.class_infos) if self.versions is None else self.versions.class_infos
             is_guarded = catalogue.version_format >= features.GUARDED_DELETION and names_caller(self._sources())
-            self._catalogue_row, self.served = written, Served(self.kinds, catalogue, use, guards_deletion=is_guarded)
+            self._catalogue_row, self.served = (
+                written,
+                Served(self.class_infos, catalogue, use, guards_deletion=is_guarded),
+            )
         return self.served
 
     def _sources(self) -> Iterable[bytes]:
@@ -129,9 +132,9 @@ class ActiveVersion:
         self.table.tracker.change(EVERYTHING)
         self._on_change(None, 0)
 
-    def replace_classes(self, kinds: dict[str, Kind], sources: list[bytes]) -> None:
+    def replace_classes(self, infos: dict[str, ClassInfo], sources: list[bytes]) -> None:
         """Serve other classes without a switch of versions, as a test does that meets its classes one by one."""
-        self.kinds, self._unversioned_sources, self.served = kinds, sources, None
+        self.class_infos, self._unversioned_sources, self.served = infos, sources, None
         self.forget()
 
     def call(self, call: Call, context: Context, rows: ChangedRows, authority: Authority) -> str | None:
@@ -147,17 +150,17 @@ class ActiveVersion:
             raise LookupError("these classes come with Quorate, and have its version")
         if context.permitted_version == "":  # means no approval, but equals the name of an empty version
             raise PermissionError("too few administrators have approved any version: `quorate upgrade` proposes one")
-        kinds = self.versions.kinds(*arguments)  # a replica that lacks it stops here, and says so
+        infos = self.versions.class_infos(*arguments)  # a replica that lacks it stops here, and says so
         self.forget()
         if context.state_format >= features.TYPED_CLASSES:
             try:
                 before = read_catalogue(rows.get(CATALOGUE))
-                catalogue, objections = updated(before, kinds, arguments[0], context.state_format)
+                catalogue, objections = updated(before, infos, arguments[0], context.state_format)
                 assert self.served is not None
-                after = Served(kinds, catalogue, self.versions.kinds)
+                after = Served(infos, catalogue, self.versions.class_infos)
                 objections += losses_of_upgrade(rows, self.served, after, context.state_format)
             finally:
-                self.versions.kinds(self.version)  # for the rest of the operation
+                self.versions.class_infos(self.version)  # for the rest of the operation
             if objections:
                 raise ValueError("; ".join(objections))
             if context.state_format >= features.IDEMPOTENT_SWITCH and arguments[0] == rows.get(VERSION_KEY):
@@ -173,6 +176,6 @@ class ActiveVersion:
         """Check that a version loads, without activating it. Raises NotReady if this machine cannot use it."""
         if self.versions is not None and self.version is not None:
             try:
-                self.versions.kinds(version)
+                self.versions.class_infos(version)
             finally:
-                self.versions.kinds(self.version)
+                self.versions.class_infos(self.version)

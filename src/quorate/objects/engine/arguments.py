@@ -37,7 +37,7 @@ def read_arguments(
             bound, problem = read(written := msgspec.Raw(bind_words(method, bound[WORDS], stored.scope)))
     else:
         bound = method.read_arguments_format_2(written, stored.history.signatures.get(method.name, ()))
-    if has_queue(stored.kind, state_format) and type(bound) is dict and is_ticket(bound.get(TICKET)):
+    if has_queue(stored.info, state_format) and type(bound) is dict and is_ticket(bound.get(TICKET)):
         ticket = bound.pop(TICKET)
     method.check(bound)
     if problem and stored.is_strict:

@@ -13,7 +13,7 @@ from types import FunctionType, SimpleNamespace
 from typing import Any, Final, NamedTuple
 
 from quorate.objects.containers.base import Container
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.determinism.decimal_context import CHANGED_CONTEXT, Noted, note_context, put_context_back
 from quorate.objects.determinism.default_arguments import CHANGED_DEFAULT, defaults_of
 from quorate.objects.determinism.snapshots import OfClass, Snapshot, Watch, snapshots_of
@@ -85,10 +85,10 @@ class ClassValues:
 
     _decimal: Noted
 
-    def __init__(self, kinds: Sequence[Kind]) -> None:
-        self._kinds: Final = kinds
-        self._modules: Final = {name for kind in kinds for name in kind.modules}
-        self._importing: Final = [kind for kind in kinds if kind.unimported]
+    def __init__(self, infos: Sequence[ClassInfo]) -> None:
+        self._infos: Final = infos
+        self._modules: Final = {name for info in infos for name in info.modules}
+        self._importing: Final = [info for info in infos if info.unimported]
         self._note()
 
     def begin_call(self) -> None:
@@ -97,7 +97,7 @@ class ClassValues:
 
     def baseline(self) -> Baseline:
         """Return the snapshot that `refuse_changes` compares against. Call `begin_call` first."""
-        is_complete = not self._iterators and not any(kind.unimported for kind in self._importing)
+        is_complete = not self._iterators and not any(info.unimported for info in self._importing)
         return Baseline(self._watch.views, self._watch.seen, self._decimal, is_complete)
 
     def accept_changes(self) -> None:
@@ -111,22 +111,22 @@ class ClassValues:
         has_changed_context = put_context_back(self._decimal)
         if self._iterators or not self._watch.is_untouched():
             self._put_back()
-        if has_changed_context and self._kinds:
-            _forget_modules(name for kind in self._importing for name in kind.unimported)  # as in `_put_back`
+        if has_changed_context and self._infos:
+            _forget_modules(name for info in self._importing for name in info.unimported)  # as in `_put_back`
             raise TypeError(CHANGED_CONTEXT)
-        for kind in self._importing:  # these imports have changed no class, and need never run again
-            kind.unimported[:] = [name for name in kind.unimported if name not in sys.modules]
+        for info in self._importing:  # these imports have changed no class, and need never run again
+            info.unimported[:] = [name for name in info.unimported if name not in sys.modules]
 
     def _note(self) -> None:
-        owners = {cls: kind for kind in reversed(self._kinds) for cls in kind.cls.__mro__}
-        owners |= {kind.cls: kind for kind in self._kinds}
-        self._classes = [(kind, OfClass(cls)) for cls, kind in owners.items() if cls.__module__ not in _OF_PYTHON]
-        members = [_Member(kind.cls, kind.fields, *one) for kind, own in self._classes for one in own.members.items()]
+        owners = {cls: info for info in reversed(self._infos) for cls in info.cls.__mro__}
+        owners |= {info.cls: info for info in self._infos}
+        self._classes = [(info, OfClass(cls)) for cls, info in owners.items() if cls.__module__ not in _OF_PYTHON]
+        members = [_Member(info.cls, info.fields, *one) for info, own in self._classes for one in own.members.items()]
         self._values: list[tuple[_Member, Snapshot]] = []
         self._iterators: list[_Member] = []
         """Attributes that hold iterators. Their position cannot be inspected, so they always count as changed."""
         seen: dict[int, Any] = {}
-        for member in (*members, *_descriptors_of_records(self._kinds)):
+        for member in (*members, *_descriptors_of_records(self._infos)):
             self._note_parts(member, seen)
         self._watch_again()
 
@@ -162,7 +162,7 @@ class ClassValues:
 
     def _put_back(self) -> None:
         changed = [(member, one) for member, one in self._values if one.has_changed()]
-        members = [_Member(kind.cls, kind.fields, *one) for kind, own in self._classes for one in own.changes().items()]
+        members = [_Member(info.cls, info.fields, *one) for info, own in self._classes for one in own.changes().items()]
         members += [*(member for member, _ in changed), *self._iterators]
         for _, snapshot in (*self._classes, *changed):
             snapshot.put_back()
@@ -170,12 +170,12 @@ class ClassValues:
         if members:
             # A module that the call has imported may have made the change. It has to run again next time, as it would
             # at a replica that has restarted.
-            _forget_modules(name for kind in self._importing for name in kind.unimported)
+            _forget_modules(name for info in self._importing for name in info.unimported)
             raise min(members, key=lambda member: (member.cls.__name__, member.name)).refusal()
 
 
-def _descriptors_of_records(kinds: Iterable[Kind]) -> Iterator[_Member]:
-    for layout in filter(None, map(layout_of, dict.fromkeys(cls for kind in kinds for cls in kind.classes))):
+def _descriptors_of_records(infos: Iterable[ClassInfo]) -> Iterator[_Member]:
+    for layout in filter(None, map(layout_of, dict.fromkeys(cls for info in infos for cls in info.classes))):
         for name, descriptor in layout.descriptors.items():
             yield _Member(layout.cls, layout.fields, name, descriptor)
 

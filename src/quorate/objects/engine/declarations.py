@@ -6,7 +6,7 @@ import inspect
 from collections.abc import Iterator, Mapping
 from typing import Any, get_args, get_origin
 
-from quorate.objects.declaration.classes import Kind, is_replicated
+from quorate.objects.declaration.classes import ClassInfo, is_replicated
 from quorate.objects.declaration.enforcement import annotation_of
 from quorate.objects.validation.constraints import why_unrepeatable
 from quorate.objects.validation.validators import Validator
@@ -18,44 +18,44 @@ from quorate.objects.values.instances import layout_of
 from quorate.objects.values.texts import is_text_class, parser_of
 
 
-def unsupported_annotations(kinds: Mapping[str, Kind]) -> list[str]:
+def unsupported_annotations(infos: Mapping[str, ClassInfo]) -> list[str]:
     """Return a warning for each check that cannot be enforced, and each type that cannot be stored."""
-    return sorted({text for kind in kinds.values() if not kind.is_built_in for text in _problems(kind)})
+    return sorted({text for info in infos.values() if not info.is_built_in for text in _problems(info)})
 
 
-def _problems(kind: Kind) -> Iterator[str]:
-    for title, hint in _places(kind):
+def _problems(info: ClassInfo) -> Iterator[str]:
+    for title, hint in _places(info):
         if declares_check(hint) and (problem := Validator(hint, title).problem):
             yield f"the annotation of {title} cannot be enforced, as {problem}"
         for cls in (get_origin(one) or one for one in hints_within(hint)):
-            if isinstance(cls, type) and (remedy := _remedy_for(cls, kind)):
+            if isinstance(cls, type) and (remedy := _remedy_for(cls, info)):
                 yield f"a `{cls.__name__}` in {title} cannot be stored or sent: {remedy}"
-    places = {f"{method.title}({name})": one for method in kind.methods.values() for name, one in method.types.items()}
-    for title, declared in (places | {f"{kind.cls.__name__}.{name}": one for name, one in kind.types.items()}).items():
+    places = {f"{method.title}({name})": one for method in info.methods.values() for name, one in method.types.items()}
+    for title, declared in (places | {f"{info.cls.__name__}.{name}": one for name, one in info.types.items()}).items():
         for reason in filter(None, map(why_unrepeatable, classes_of([declared]))):
             yield f"{title} is not fully checked: {reason}"
 
 
-def pydantic_types_in(kind: Kind) -> Iterator[type]:
+def pydantic_types_in(info: ClassInfo) -> Iterator[type]:
     """The classes such as `ByteSize` in annotations, which a module can name without importing them."""
-    records = (cls for cls in kind.classes if (layout := layout_of(cls)) is not None and layout.fields)
-    hints = (*(hint for _, hint in _places(kind)), *(hint for cls in records for hint in field_hints(cls).values()))
+    records = (cls for cls in info.classes if (layout := layout_of(cls)) is not None and layout.fields)
+    hints = (*(hint for _, hint in _places(info)), *(hint for cls in records for hint in field_hints(cls).values()))
     return (one for hint in hints for one in hints_within(hint) if isinstance(one, type) and is_pydantic_type(one))
 
 
-def _places(kind: Kind) -> Iterator[tuple[str, Any]]:
-    for name in kind.fields:
-        hint = annotation_of(kind, name)
+def _places(info: ClassInfo) -> Iterator[tuple[str, Any]]:
+    for name in info.fields:
+        hint = annotation_of(info, name)
         yield from (
-            (f"{kind.cls.__name__}.{name}", one) for one in (get_args(hint) if name in kind.containers else [hint])
+            (f"{info.cls.__name__}.{name}", one) for one in (get_args(hint) if name in info.containers else [hint])
         )
-    for method in kind.methods.values():
+    for method in info.methods.values():
         yield from ((f"{method.title}({name})", hint) for name, hint in method.annotations.items())
-    for cls in classes_of(kind.declared_types()):
+    for cls in classes_of(info.declared_types()):
         yield from ((f"{cls.__name__}.{name}", hint) for name, hint in field_hints(cls).items())
 
 
-def _remedy_for(cls: type, kind: Kind) -> str:
+def _remedy_for(cls: type, info: ClassInfo) -> str:
     """What to do about a class whose instances cannot travel, or ""."""
     if is_pydantic_type(cls) and layout_of(cls) is not None:
         return ""
@@ -70,6 +70,6 @@ def _remedy_for(cls: type, kind: Kind) -> str:
         or cls.__module__ in ("typing", "types")
     ):
         return ""
-    storable = (*ATOMS, *FORMS, *filter(layout_of, kind.classes))
+    storable = (*ATOMS, *FORMS, *filter(layout_of, info.classes))
     is_storable = is_text_class(cls) or parser_of(cls) or any(issubclass(one, cls) for one in storable)
     return "" if is_storable else "use plain data, or a dataclass"

@@ -81,9 +81,9 @@ class Entries:
     def __init__(self, stored: StoredClass, table: Rows, key: bytes, fields: dict[str, Any]) -> None:
         self.rows: Final = ChangedRows(table)
         self.containers: Final[dict[str, Container]] = {}
-        for name in stored.kind.containers:
+        for name in stored.info.containers:
             fields[name] = self.containers[name] = stored.container(self.rows, key, name)
-        for name in stored.kind.sorted_maps:
+        for name in stored.info.sorted_maps:
             if fields[name]._unindexed() is not None:
                 raise _NeedsPython
 
@@ -149,19 +149,19 @@ def begin_request(served: Served, context: Context, service: Service) -> Request
 def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
     """Return the plans of all methods that can take the fast path, by class name and method name."""
     return {
-        stored.kind.name: {
+        stored.info.name: {
             name: _plan(served, stored, method, state_format)
             for name, method in _methods(served, stored, state_format).items()
             if method.only_reads or stored.enforcement is None or stored.enforcement.is_quick
         }
         for stored in served.classes.values()
-        if served.is_the_only_one(stored) and _is_ordinary(stored) and stored.kind.full_name not in served.kept
+        if served.is_the_only_one(stored) and _is_ordinary(stored) and stored.info.full_name not in served.kept
     }
 
 
 def _methods(served: Served, stored: StoredClass, state_format: int) -> dict[str, Method]:
     shortcuts = served.shortcuts[stored.name]
-    methods = {name: method for name, method in stored.kind.methods.items() if name not in shortcuts}
+    methods = {name: method for name, method in stored.info.methods.items() if name not in shortcuts}
     if state_format < features.JSON_CALLS:
         return methods
     return methods | {name + JSON_SUFFIX: JsonMethod(method, served) for name, method in methods.items()}
@@ -176,38 +176,38 @@ def is_exempt(served: Served, calls: Sequence[Call], state_format: int) -> bool:
     if state_format >= features.UNIFORM_LIMITS or len(calls) != 1 or calls[0].method in OF_SERVICE:
         return False
     try:
-        return served.named(calls[0].kind).kind.has_simple_fields
+        return served.named(calls[0].kind).info.has_simple_fields
     except LookupError:
         return False
 
 
 def _is_ordinary(stored: StoredClass) -> bool:
-    kind = stored.kind
-    is_special = issubclass(kind.cls, Queued) or hasattr(kind.cls, LOCAL_VALUES)
-    return not (is_special or kind.cached_methods or kind.problem or kind.unsorted_loop)
+    info = stored.info
+    is_special = issubclass(info.cls, Queued) or hasattr(info.cls, LOCAL_VALUES)
+    return not (is_special or info.cached_methods or info.problem or info.unsorted_loop)
 
 
 def _plan(served: Served, stored: StoredClass, method: Method, state_format: int) -> Plan:
-    kind, enforcement = stored.kind, stored.enforcement
+    info, enforcement = stored.info, stored.enforcement
     parameters = None if enforcement and enforcement.parameters_of(method) else _simple_parameters(method)
     checks_fields = enforcement is not None and bool(enforcement.fields) and not method.only_reads
-    simple_fields = [(name, one.hint) for name, one in kind.types.items()]
-    is_free = kind.has_simple_fields and state_format < features.UNIFORM_LIMITS  # see `is_exempt`
+    simple_fields = [(name, one.hint) for name, one in info.types.items()]
+    is_free = info.has_simple_fields and state_format < features.UNIFORM_LIMITS  # see `is_exempt`
     arguments, result = stored.codecs_of(method)
     function: Callable[..., Any] = method.run if parameters is None else partial(call_nested, method.function)
     if enforcement is not None and enforcement.checks_calls:
         function = partial(enforcement.run_alone, function)
     return Plan(
-        cls=kind.cls,
+        cls=info.cls,
         prefix=f"{stored.name}/",
         header=stored.header,
-        simple_fields=simple_fields if kind.has_simple_fields and not checks_fields else None,
+        simple_fields=simple_fields if info.has_simple_fields and not checks_fields else None,
         read_fields=partial(_read_fields, stored, method.only_reads),
         write_fields=partial(_write_fields, served, stored, method.only_reads, enforcement if checks_fields else None),
-        attach=partial(Entries, stored) if kind.containers else None,
+        attach=partial(Entries, stored) if info.containers else None,
         simple_parameters=parameters,
         read_arguments=partial(_read_arguments, stored, method, arguments, state_format),
-        function=partial(as_one_call, function) if kind.containers else function,  # an entry may be outdated
+        function=partial(as_one_call, function) if info.containers else function,  # an entry may be outdated
         write_result=partial(method.write_result, write=served.write_for_any_client)
         if stored.is_neutral
         else partial(_write_result, method, result, served.without_lost_fields(result.write_any)),
@@ -216,7 +216,7 @@ def _plan(served: Served, stored: StoredClass, method: Method, state_format: int
         rewrite_work=0 if is_free or method.only_reads or state_format >= features.NET_CHANGES else ROW_WORK,
         byte_work=0 if is_free else BYTE_WORK,
         charges_net_changes=state_format >= features.NET_CHANGES,
-        repeats_failures=not is_free and bool(kind.module_values),
+        repeats_failures=not is_free and bool(info.module_values),
     )
 
 
@@ -244,7 +244,7 @@ def _read_fields(stored: StoredClass, only_reads: bool, written: bytes) -> Any:
     if stored.is_lenient:
         return None
     values = stored.read(row := stored.header + written).values
-    if tuple(values) != stored.kind.fields or any(values[name] is not None for name in stored.kind.containers):
+    if tuple(values) != stored.info.fields or any(values[name] is not None for name in stored.info.containers):
         return None
     # The extension compares with the row to see whether a read has changed the object.
     return None if only_reads and stored.write(values, {}, None) != row else values
@@ -272,10 +272,10 @@ def _write_fields(
             return None
         fields = fields | dict.fromkeys(entries.containers)
     written = stored.typed_fields.write(fields, owners)
-    if written is None and tuple(fields) == stored.kind.fields:
+    if written is None and tuple(fields) == stored.info.fields:
         written = stored.write(dict(fields), {}, owners).removeprefix(stored.header)
     if enforcement is not None and written is not None:
         enforcement.check_fields(fields)
-    if stored.kind.module_values:
-        stored.kind.module_values.refuse_changes(owners)
+    if stored.info.module_values:
+        stored.info.module_values.refuse_changes(owners)
     return written

@@ -68,7 +68,7 @@ _NOT_BY_ITS_NAME: Final = (
     "one with two leading underscores"
 )
 _NOT_MADE: Final = (
-    "{kind} {name!r} does not exist yet, and `{field}` gets its value when it is created: first call a method "
+    "{cls} {name!r} does not exist yet, and `{field}` gets its value when it is created: first call a method "
     "without `@quorate.reads`"
 )
 _DUE_MAX: Final = 1 << 62
@@ -123,18 +123,18 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
     if call.method == SCHEMAS.name and state_format >= features.JSON_CALLS:
         return served.classes[min(served.classes)], SCHEMAS
     stored = served.named(call.kind)
-    if call.method == WAIT.name and has_queue(stored.kind, state_format):
+    if call.method == WAIT.name and has_queue(stored.info, state_format):
         return stored, WAIT
-    method = stored.kind.methods.get(call.method) or EVERY.get(call.method)
+    method = stored.info.methods.get(call.method) or EVERY.get(call.method)
     if method is None:
         if call.method == SHOW.name and state_format >= features.OBJECT_INSPECTION:
             return stored, SHOW
-        can_give_back = state_format >= features.RETURNED_DELIVERIES and issubclass(stored.kind.cls, Delivering)
+        can_give_back = state_format >= features.RETURNED_DELIVERIES and issubclass(stored.info.cls, Delivering)
         if call.method == GIVE_BACK.name and can_give_back:
             return stored, GIVE_BACK
-        name, wanted = stored.kind.name, call.method
-        if state_format >= features.JSON_CALLS and (wanted := wanted.removesuffix(JSON_SUFFIX)) in stored.kind.methods:
-            return stored, JsonMethod(stored.kind.methods[wanted], served)
+        name, wanted = stored.info.name, call.method
+        if state_format >= features.JSON_CALLS and (wanted := wanted.removesuffix(JSON_SUFFIX)) in stored.info.methods:
+            return stored, JsonMethod(stored.info.methods[wanted], served)
         raise LookupError(f"{name} has no method {wanted} at the replicas: is their file an older one?")
     return stored, method
 
@@ -217,7 +217,7 @@ class Execution:
 
     def _call(self, call: Call, has_types: bool) -> bytes:
         stored, method = method_of(self._served, call, self._context.state_format)
-        self._called = stored.kind.cls
+        self._called = stored.info.cls
         if method is CLASSES:
             return codec.write(list_classes(self._served, self._rows, self._context))
         if method is SCHEMAS:
@@ -243,10 +243,10 @@ class Execution:
             return as_one_call(self._run, stored, call.name, method, bound, write, call)
 
     def _refuse_unless_allowed(self, stored: StoredClass, name: str, operation: BuiltIn) -> None:
-        checks = self._served.checks_of(stored.kind.cls, operation)
-        refusal = f"this client may not {operation} {stored.kind.name} {name!r}"
+        checks = self._served.checks_of(stored.info.cls, operation)
+        refusal = f"this client may not {operation} {stored.info.name} {name!r}"
         if not checks and operation == "delete":
-            why = why_not_deletable(self._served, stored.kind, self._service.authority, self._context)
+            why = why_not_deletable(self._served, stored.info, self._service.authority, self._context)
             if why is not None:
                 raise PermissionError(f"{refusal}: {why}")
         for check in checks:
@@ -286,9 +286,9 @@ class Execution:
                 raise RuntimeError(
                     "its method was due in a batch that was skipped: it waits for the next `quorate upgrade`"
                 )
-            if stored is None or not inspect.isfunction(getattr(stored.kind.cls, timer.method, None)):
+            if stored is None or not inspect.isfunction(getattr(stored.info.cls, timer.method, None)):
                 raise LookupError("the version in force has no such method")
-            self._called, method = stored.kind.cls, method_named(stored.kind.cls, timer.method)
+            self._called, method = stored.info.cls, method_named(stored.info.cls, timer.method)
             arguments = arguments_of(timer, method, stored, is_strict=stored.is_strict)
         except Exception as error:
             mark_outdated(error)
@@ -337,7 +337,7 @@ class Execution:
         """Raise TypeError if the call has stored and changed a module-level value. *owners* holds the stored values. It
         is None for a failed call, for which they are computed here."""
         for used in self._used.values():
-            if (values := used.loaded.stored.kind.module_values) and not stored.is_lenient:
+            if (values := used.loaded.stored.info.module_values) and not stored.is_lenient:
                 if owners is None:
                     with suppress(TypeError, ValueError, OverflowError):
                         self._store(owners := codec.Owners())
@@ -346,7 +346,7 @@ class Execution:
     def _clear_caches(self) -> None:
         """Clear method caches. Instances are never reused, so they would pile up there, all with the same hash."""
         for used in self._used.values():
-            for method in used.loaded.stored.kind.cached_methods:
+            for method in used.loaded.stored.info.cached_methods:
                 method.cache_clear()
 
     def _note_assignments(self) -> None:
@@ -360,7 +360,7 @@ class Execution:
             row = rows.get(key)
             self._load_work += ROW_WORK + BYTE_WORK * len(row or b"")
             loaded = self._new(stored, name) if row is None else self._up_to_date(stored, key, row)
-            for field in stored.kind.tokens if row is None else ():
+            for field in stored.info.tokens if row is None else ():
                 loaded.instance.__dict__[field] = rows.get(_TOKEN + stored.name.encode()) or 0
             self.hashes[id(loaded.instance)] = 1 + crc32(key)
             as_it_was = None if is_stored else loaded.source or loaded.row(is_stored=False)
@@ -377,19 +377,19 @@ class Execution:
         """Build a new object from its defaults. A read-only call does not store it, as the client may lack write
         access. Such a call therefore cannot read fields with call-dependent defaults, like `quorate.now`.
         """
-        key, varying = stored.key_of(name), stored.kind.varying
+        key, varying = stored.key_of(name), stored.info.varying
         if not self._only_reads or not varying:
             return stored.load(self._rows, key, None)
         loaded = stored.assemble(self._rows, key, Fields(dict.fromkeys(varying), {}, {}))
         self._hidden = self._hidden or ExitStack()
         for field in varying:
             del loaded.instance.__dict__[field]
-            reason = _NOT_MADE.format(kind=stored.kind.cls.__name__, name=name, field=field)
-            self._hidden.enter_context(unreadable(stored.kind.cls, field, reason))
+            reason = _NOT_MADE.format(cls=stored.info.cls.__name__, name=name, field=field)
+            self._hidden.enter_context(unreadable(stored.info.cls, field, reason))
         return loaded
 
     def _up_to_date(self, stored: StoredClass, key: bytes, row: bytes) -> Loaded:
-        unindexed = indexing.unindexed(stored, self._rows, key) if stored.kind.sorted_maps else []
+        unindexed = indexing.unindexed(stored, self._rows, key) if stored.info.sorted_maps else []
         small = [one for one in unindexed if one._is_small()]
         if len(small) < len(unindexed) and (stored.name, key) not in indexing.queued(self._rows):
             _ = self._context.sequence_number  # a query has none, and is ordered instead
@@ -397,7 +397,7 @@ class Execution:
         try:
             if stored.missed_by(row):
                 row = self._migrate(migrate, stored, key, row)
-            if stored.kind.varying and not shapes_in(row).keys() >= set(stored.kind.varying):
+            if stored.info.varying and not shapes_in(row).keys() >= set(stored.info.varying):
                 row = self._migrate(_with_defaults, stored, key, row)
             if small:
                 self._migrate(indexing.index_small_maps, stored, key, row)
@@ -464,18 +464,18 @@ class Execution:
 
     def _fields(self, stored: StoredClass, name: str, has_types: bool) -> Any:
         self._used, self.hashes, self._only_reads = {}, {}, False
-        varying = [field for field in stored.kind.varying if field not in stored.kind.containers]
+        varying = [field for field in stored.info.varying if field not in stored.info.containers]
         if varying and self._rows.get(stored.key_of(name)) is None:
-            raise TypeError(_NOT_MADE.format(kind=stored.kind.cls.__name__, name=name, field=varying[0]))
+            raise TypeError(_NOT_MADE.format(cls=stored.info.cls.__name__, name=name, field=varying[0]))
         own = self._use(stored, name).__dict__
-        fields = {name: own[name] for name in stored.kind.fields if name not in stored.kind.containers}
-        fields |= {name: own[name] for name in own if has_types and name in stored.kind.unannotated}
-        hidden = [name for name in fields if self._served.hides(stored.kind, name)]
+        fields = {name: own[name] for name in stored.info.fields if name not in stored.info.containers}
+        fields |= {name: own[name] for name in own if has_types and name in stored.info.unannotated}
+        hidden = [name for name in fields if self._served.hides(stored.info, name)]
         fields = {name: value for name, value in fields.items() if name not in hidden}
         if not has_types:
             from quorate.legacy.format_2.classes import in_format_2
 
-            return in_format_2(stored.kind).write(fields)
+            return in_format_2(stored.info).write(fields)
         return fields | {HIDDEN: hidden} if hidden else fields
 
     def _delete(self, stored: StoredClass, name: str) -> bool:
@@ -486,9 +486,9 @@ class Execution:
 
     def _remove_rows(self, stored: StoredClass, key: bytes) -> None:
         rows = self._rows
-        if stored.kind.tokens and (row := rows.get(key)) is not None:
+        if stored.info.tokens and (row := rows.get(key)) is not None:
             values, floor = stored.read(row).values, _TOKEN + stored.name.encode()
-            rows.put(floor, max(rows.get(floor) or 0, *(values.get(field, 0) for field in stored.kind.tokens)))
+            rows.put(floor, max(rows.get(floor) or 0, *(values.get(field, 0) for field in stored.info.tokens)))
         for field in stored.history.containers:
             stored.container(rows, key, field).clear()
         rows.put(key, None)
@@ -496,7 +496,7 @@ class Execution:
         rows.put(key + QUEUE, None)
 
     def _has_queue(self, stored: StoredClass) -> bool:
-        return has_queue(stored.kind, self._context.state_format)
+        return has_queue(stored.info, self._context.state_format)
 
     # For `objects.surroundings`
 
@@ -522,7 +522,7 @@ class Execution:
         stored = self._served.of_class(cls)
         is_first_use = stored.key_of(name) not in self._used
         instance, used = self._use(stored, name), self._used[stored.key_of(name)]
-        if is_first_use and used.is_new and not stored.kind.varying:
+        if is_first_use and used.is_new and not stored.info.varying:
             used.is_unassigned = True
             unassigned.add(id(instance))
         return instance
@@ -551,9 +551,9 @@ class Execution:
         """Schedule a method call for the agreed time *due*, and return the timer's number."""
         used, rows = self._used_as(getattr(method, "__self__", None)), self._rows
         stored = used.loaded.stored
-        if getattr(stored.kind.cls, method.__name__, None) is not method.__func__:
+        if getattr(stored.info.cls, method.__name__, None) is not method.__func__:
             raise TypeError(_NOT_BY_ITS_NAME)
-        found = method_named(stored.kind.cls, method.__name__)
+        found = method_named(stored.info.cls, method.__name__)
         bound = found.bind(arguments, named)
         written = found.write_arguments(bound, stored.scope)
         if stored.enforcement is not None:

@@ -64,9 +64,9 @@ def _allowance(served: Served, call: Call, rows: Rows, headroom: int, context: C
     stored, method = method_of(served, call, context.state_format)
     if method.only_reads:  # it may have migrated the object
         return NO_LIMIT
-    if stored.kind.is_built_in and method.name in _ALWAYS_ALLOWED | _ALLOWED_DURING_ALARM:
+    if stored.info.is_built_in and method.name in _ALWAYS_ALLOWED | _ALLOWED_DURING_ALARM:
         if rows.get(stored.key_of(call.name)) is not None:
             return NO_LIMIT if method.name in _ALWAYS_ALLOWED else headroom
-        if has_queue(stored.kind, context.state_format):  # a free lock has no row, so it cannot be told from a new one
+        if has_queue(stored.info, context.state_format):  # a free lock has no row, so it cannot be told from a new one
             return headroom
     return 0 if context.is_disk_full else headroom

@@ -14,7 +14,7 @@ from quorate.core.ports import Context
 from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Contents
 from quorate.objects.containers.names import Names
-from quorate.objects.declaration.classes import Kind, reads
+from quorate.objects.declaration.classes import ClassInfo, reads
 from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.served import Served
 from quorate.objects.json.json_schema import Schemas, description_of
@@ -67,21 +67,21 @@ def list_classes(served: Served, rows: Rows, context: Context) -> list[dict[str,
     """Each class with its methods, and with the number of its objects if the client may list them."""
     found = []
     for _, stored in sorted(served.classes.items()):
-        kind, may_list = stored.kind, stored.key_of("").startswith(context.prefixes or b"")
+        info, may_list = stored.info, stored.key_of("").startswith(context.prefixes or b"")
         found.append(
             {
-                "name": kind.name if served.is_the_only_one(stored) else kind.full_name,
-                "is_built_in": kind.is_built_in,
+                "name": info.name if served.is_the_only_one(stored) else info.full_name,
+                "is_built_in": info.is_built_in,
                 "objects": len(Names(rows, stored.name)) if may_list else None,
                 # Later releases add methods to the built-in classes, and must give the same answer.
-                "methods": {} if kind.is_built_in else _parameters_of(stored),
+                "methods": {} if info.is_built_in else _parameters_of(stored),
             }
         )
     return found
 
 
 def _parameters_of(stored: StoredClass) -> dict[str, list[str]]:
-    return {name: list(method.types) for name, method in sorted(stored.kind.methods.items()) if name[0] != "_"}
+    return {name: list(method.types) for name, method in sorted(stored.info.methods.items()) if name[0] != "_"}
 
 
 def describe_catalogue(served: Served, state_format: int) -> bytes:
@@ -89,30 +89,30 @@ def describe_catalogue(served: Served, state_format: int) -> bytes:
     earlier versions, which the plan would report again."""
     catalogue = deepcopy(served.catalogue)
     for stored in served.classes.values() if state_format >= features.EXACT_SKETCHES else ():
-        for name, declared in () if stored.kind.is_built_in else stored.kind.types.items():
-            catalogue.classes[stored.name].annotations[name][-1].sketch = sketch_of(declared, stored.kind.classes)
+        for name, declared in () if stored.info.is_built_in else stored.info.types.items():
+            catalogue.classes[stored.name].annotations[name][-1].sketch = sketch_of(declared, stored.info.classes)
     return write_catalogue(catalogue)
 
 
 def describe_served(served: Served, state_format: int) -> dict[str, Any]:
     """Describe the user's classes. The built-in ones are left out, because they differ between releases."""
-    own = [stored for _, stored in sorted(served.classes.items()) if not stored.kind.is_built_in]
-    kinds = {one.kind.name if served.is_the_only_one(one) else one.kind.full_name: one.kind for one in own}
+    own = [stored for _, stored in sorted(served.classes.items()) if not stored.info.is_built_in]
+    infos = {one.info.name if served.is_the_only_one(one) else one.info.full_name: one.info for one in own}
     schemas: Schemas | Format5Schemas = Schemas(hides_excluded=served.hides_excluded)
     if state_format < features.PLAIN_JSON:
         from quorate.legacy import json_schema
 
         schemas = json_schema.Format5Schemas()
-    return describe_methods(kinds, schemas) | {"version": served.catalogue.version}
+    return describe_methods(infos, schemas) | {"version": served.catalogue.version}
 
 
-def describe_methods(kinds: dict[str, Kind], schemas: Schemas | Format5Schemas) -> dict[str, Any]:
+def describe_methods(infos: dict[str, ClassInfo], schemas: Schemas | Format5Schemas) -> dict[str, Any]:
     """Return the schemas of the public methods, and the components to which they refer."""
     methods = [
         {"class": title, "name": name, "description": description_of(method.function), "only_reads": method.only_reads}
         | _describe_signature(method, schemas)
-        for title, kind in kinds.items()
-        for name, method in sorted(kind.methods.items())
+        for title, info in infos.items()
+        for name, method in sorted(info.methods.items())
         if name[0] != "_"
     ]
     return {"methods": methods, "components": schemas.components}
@@ -149,7 +149,7 @@ def show_object(
         raise ValueError("a cursor belongs to one field: name that too")
     key = stored.key_of(name)
     if (row := rows.get(key)) is None:
-        raise LookupError(f"no {stored.kind.name} {name!r} is stored")
+        raise LookupError(f"no {stored.info.name} {name!r} is stored")
     fields = stored.read_unconverted(row)
     if field is not None:
         if field not in fields:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from quorate import features
 from quorate.objects.containers.names import Names
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.inherited_migrations import objections_to
 from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.served import Served
@@ -39,8 +39,8 @@ def losses_of_upgrade(rows: Rows, before: Served, after: Served, state_format: i
         yield from _fields_behind_properties(before, after)
     yield from _migrations_of_bases(before, after)
     for stored in after.classes.values():
-        if stored.kind.problem or (refuses_guesses and stored.kind.unsorted_loop):
-            yield stored.kind.problem or stored.kind.unsorted_loop
+        if stored.info.problem or (refuses_guesses and stored.info.unsorted_loop):
+            yield stored.info.problem or stored.info.unsorted_loop
     if before.began_in_format_2:
         yield from _misread_without_types(before, after)
     yield from _stranded_timers(rows, before, after)
@@ -55,7 +55,7 @@ def _renamed_classes(rows: Rows, before: Served, after: Served) -> Iterator[str]
 def _classes_in_both(before: Served, after: Served) -> Iterator[tuple[Layout, Layout]]:
     """Yield (old layout, new layout) for each value class in both versions."""
     for stored in filter(lambda one: one.name in before.classes, after.classes.values()):
-        for new in filter(None, map(layout_of, dict.fromkeys(stored.kind.classes))):
+        for new in filter(None, map(layout_of, dict.fromkeys(stored.info.classes))):
             if (old := before.classes[stored.name].scope.find(new.name, new.module)) is not None:
                 yield old, new
 
@@ -79,32 +79,32 @@ def _hidden_members(before: Served, after: Served) -> Iterator[str]:
 def _fields_behind_properties(before: Served, after: Served) -> Iterator[str]:
     for stored in after.classes.values():
         if stored.name in before.classes and not _has_new_migration(stored, before):
-            yield from hidden_by_properties(stored.name, before.classes[stored.name].kind.fields, stored.kind)
+            yield from hidden_by_properties(stored.name, before.classes[stored.name].info.fields, stored.info)
 
 
-def hidden_by_properties(title: str, fields_before: Iterable[str], kind: Kind) -> Iterator[str]:
+def hidden_by_properties(title: str, fields_before: Iterable[str], info: ClassInfo) -> Iterator[str]:
     """Report fields that became properties while a new field appeared: the value was probably meant to move there."""
-    old, new = set(fields_before), set(kind.fields)
+    old, new = set(fields_before), set(info.fields)
     for name in sorted(old - new) if new - old else ():
-        if isinstance(inspect.getattr_static(kind.cls, name, None), property):
+        if isinstance(inspect.getattr_static(info.cls, name, None), property):
             remedy = f"set `{min(new - old)}` in a migration, `upgrade(self, old)`"
             yield f"`{title}.{name}` was a field, and its property would not show what is stored: {remedy}"
 
 
 def _migrations_of_bases(before: Served, after: Served) -> Iterator[str]:
-    chains = (chain for stored in before.classes.values() for chain in stored.kind.chains.values())
+    chains = (chain for stored in before.classes.values() for chain in stored.info.chains.values())
     places = {link.place for chain in chains for link in chain}
     for stored in (one for one in after.classes.values() if one.name in before.classes):
         history = before.classes[stored.name].history
-        for target, chain in stored.kind.chains.items():
+        for target, chain in stored.info.chains.items():
             run = {one.name for one in history.migrations if one.target == target}
             old = [link for link in chain if link.name in history.inherited.get(target, ()) or link.place in places]
-            yield from objections_to(stored.kind.cls, target, chain, run=run, old=old)
+            yield from objections_to(stored.info.cls, target, chain, run=run, old=old)
 
 
 def _has_new_migration(stored: StoredClass, before: Served) -> bool:
-    known = before.classes[stored.name].kind.migrations.items() if stored.name in before.classes else ()
-    return any(one not in known for one in stored.kind.migrations.items())
+    known = before.classes[stored.name].info.migrations.items() if stored.name in before.classes else ()
+    return any(one not in known for one in stored.info.migrations.items())
 
 
 def _misread_without_types(before: Served, after: Served) -> Iterator[str]:
@@ -116,10 +116,10 @@ def _misread_without_types(before: Served, after: Served) -> Iterator[str]:
         if old.base is Enum and new.base is Enum and (name := _renumbered(old.cls, new.cls)):
             yield f"state format 2 stored a {new.name} by value: let `{name}` keep its own, and add members to the end"
     for stored in (one for one in after.classes.values() if one.name in before.classes):
-        types = before.classes[stored.name].kind.types
-        for name, declared in stored.kind.types.items():
+        types = before.classes[stored.name].info.types
+        for name, declared in stored.info.types.items():
             if name in types and _is_widened(types[name], declared):
-                title = f"{stored.kind.cls.__name__}.{name}"
+                title = f"{stored.info.cls.__name__}.{name}"
                 yield f"state format 2 stored {title} without types: keep its annotation, or migrate it to a new field"
 
 
@@ -152,7 +152,7 @@ def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]
     methods, awaited, held = {}, timers.awaited(rows), NotingScope()
     has_untried = sum(awaited.values()) > _TIMERS_TRIED
     for (name, method, *parameters), count in awaited.items():
-        cls: Any = after.classes[name].kind.cls if name in after.classes else None
+        cls: Any = after.classes[name].info.cls if name in after.classes else None
         found = timers.method_named(cls, method) if inspect.isfunction(getattr(cls, method, None)) else None
         if found is None or not found.types.keys() - found.defaults.keys() <= set(parameters) <= found.types.keys():
             yield f"{count} timers wait for {name}.{method}({', '.join(parameters)}): {_KEEP_IT}"
@@ -174,7 +174,7 @@ def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]
 def _possible_classes(before: StoredClass, method: Method) -> Iterable[type]:
     """Return the classes that an unchecked timer's arguments may contain. Any non-scalar annotation may admit further
     classes."""
-    return () if all(isinstance(one, Scalar) for one in method.types.values()) else before.kind.classes
+    return () if all(isinstance(one, Scalar) for one in method.types.values()) else before.info.classes
 
 
 def _renamed_fields(names: Iterable[tuple[str, str]], before: Scope, after: Scope) -> Iterator[str]:

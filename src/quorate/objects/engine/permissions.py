@@ -9,7 +9,7 @@ from typing import Any, Final, Literal, TypeVar, get_args, get_origin
 
 from quorate.objects.coordination.deliveries import GIVE_BACK
 from quorate.objects.coordination.lock_queues import WAIT
-from quorate.objects.declaration.classes import kind_of
+from quorate.objects.declaration.classes import class_info
 from quorate.objects.declaration.methods import Method, served_parameters
 from quorate.objects.determinism.outline import tree_of
 
@@ -52,7 +52,7 @@ def keeps(used: type, prefix: str = "") -> Callable[[type[_Class]], type[_Class]
     """
     if not isinstance(prefix, str):
         raise TypeError('the prefix is text: `@quorate.keeps(quorate.Counter, "ledger/")`')
-    kept = kind_of(get_origin(used) or used).full_name, prefix
+    kept = class_info(get_origin(used) or used).full_name, prefix
 
     def mark(cls: type[_Class]) -> type[_Class]:
         setattr(cls, _KEEPS, (*vars(cls).get(_KEEPS, ()), kept))
@@ -88,7 +88,7 @@ def shortcuts_of(cls: type) -> frozenset[str]:
     """Return the calls that would get around the overrides in a subclass of a ready-made class: `*give back` undoes a
     `take`, `*wait` blocks an `acquire`, and an inherited `__setitem__` does what `set` does. Clients can do without."""
     bases = [base for base in cls.__mro__[1:] if base.__module__ == "quorate.batteries"]
-    methods = {name: method.function for base in bases for name, method in kind_of(base).methods.items()}
+    methods = {name: method.function for base in bases for name, method in class_info(base).methods.items()}
     inherited = {name for name, function in methods.items() if getattr(cls, name) is function}
     if inherited == methods.keys():
         return frozenset()

@@ -12,7 +12,7 @@ from itertools import product
 from typing import Final, NamedTuple
 
 from quorate import features
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.fingerprints import name_of_migration
 from quorate.objects.engine.declarations import unsupported_annotations
 from quorate.objects.engine.losses import hidden_by_properties
@@ -45,30 +45,30 @@ class Plan(NamedTuple):
     """Whether one of the warnings is about a field, an enum member or a migration that would be lost or misread."""
 
 
-def plan_upgrade(before: Catalogue, kinds: Mapping[str, Kind], version: str, state_format: int) -> Plan:
-    """Return the changes, warnings and objections for an upgrade to *kinds*."""
-    after, objections = updated(before, kinds, version, state_format)
-    own = {after.name_of(kind): kind for kind in kinds.values() if not kind.is_built_in}
+def plan_upgrade(before: Catalogue, infos: Mapping[str, ClassInfo], version: str, state_format: int) -> Plan:
+    """Return the changes, warnings and objections for an upgrade to *infos*."""
+    after, objections = updated(before, infos, version, state_format)
+    own = {after.name_of(info): info for info in infos.values() if not info.is_built_in}
     in_force = [name for name, one in before.classes.items() if one.declared and one.declared.version == before.version]
     changes = [f"{name}: class removed" for name in in_force if name not in own]
-    warnings, losses, unreadable = unsupported_annotations(kinds), misplaced(list(own.values())), list[str]()
-    for name, kind in own.items():
+    warnings, losses, unreadable = unsupported_annotations(infos), misplaced(list(own.values())), list[str]()
+    for name, info in own.items():
         if name not in in_force:
             changes.append(f"{name}: class added")
         if (history := before.classes.get(name)) is not None:
-            comparison = _Comparison(name, kind, history, after.classes[name], after.renamed)
+            comparison = _Comparison(name, info, history, after.classes[name], after.renamed)
             changes += comparison.changes()
-            losses += (*likely_mistakes(history, kind), *comparison.losses(), *comparison.repetitions())
+            losses += (*likely_mistakes(history, info), *comparison.losses(), *comparison.repetitions())
             unreadable += comparison.unreadable()
             if history.declared is not None and after.classes[name].level <= history.level:
-                losses += hidden_by_properties(name, history.declared.fields, kind)
+                losses += hidden_by_properties(name, history.declared.fields, info)
     for member in _removed_members(before, after):
         changes.append(f"{member}: member removed")
         losses.append(f"stored values with `{member}` could not be read: keep that name as an alias, or migrate them")
     changes += _new_rules(before, after, own.values())
     if version == before.version and before.version_format < features.VERSION_FORMAT <= state_format:
         warnings.append(_OLD_RULES.format(version=version, state_format=state_format))
-    return Plan(changes, warnings + losses + unsorted_sets(kinds), objections, unreadable, bool(losses))
+    return Plan(changes, warnings + losses + unsorted_sets(infos), objections, unreadable, bool(losses))
 
 
 def _removed_members(before: Catalogue, after: Catalogue) -> Iterator[str]:
@@ -77,7 +77,7 @@ def _removed_members(before: Catalogue, after: Catalogue) -> Iterator[str]:
         yield from (f"{enum}.{name}" for name in before.enums.get(enum, ()) if name not in members)
 
 
-def _new_rules(before: Catalogue, after: Catalogue, kinds: Iterable[Kind]) -> list[str]:
+def _new_rules(before: Catalogue, after: Catalogue, infos: Iterable[ClassInfo]) -> list[str]:
     """Describe the rules of a newer state format that begin with this version."""
     changes = []
     if after.is_portable and not before.is_portable:
@@ -87,7 +87,7 @@ def _new_rules(before: Catalogue, after: Catalogue, kinds: Iterable[Kind]) -> li
     elif before.version_format < features.SEPARATE_DRAWS <= after.version_format:
         changes.append("`random` no longer shares its numbers with `quorate.random()` from this version on")
     is_hiding_new = before.version_format < features.EXCLUDED_FIELDS <= after.version_format
-    types = (method.returns for kind in kinds for method in kind.methods.values())
+    types = (method.returns for info in infos for method in info.methods.values())
     for cls in sorted(set(classes_of(types)), key=lambda cls: cls.__name__) if is_hiding_new else ():
         changes += (
             f"{cls.__name__}.{name}: no longer sent as JSON (exclude=True)" for name in sorted(excluded_fields(cls))
@@ -95,22 +95,22 @@ def _new_rules(before: Catalogue, after: Catalogue, kinds: Iterable[Kind]) -> li
     return changes
 
 
-def unsorted_sets(kinds: Mapping[str, Kind]) -> list[str]:
-    """Return warnings about sets in *kinds* whose iteration order would differ between replicas."""
-    return sorted({text for kind in kinds.values() for text in (kind.unsorted_loop, kind.unsorted_dump()) if text})
+def unsorted_sets(infos: Mapping[str, ClassInfo]) -> list[str]:
+    """Return warnings about sets in *infos* whose iteration order would differ between replicas."""
+    return sorted({text for info in infos.values() for text in (info.unsorted_loop, info.unsorted_dump()) if text})
 
 
 class _Comparison:
     """Compares a class's fields, and the records in them, with those of the version in force."""
 
-    def __init__(self, title: str, kind: Kind, before: History, after: History, renamed: Renamed) -> None:
-        self._title, self._kind = title, kind
+    def __init__(self, title: str, info: ClassInfo, before: History, after: History, renamed: Renamed) -> None:
+        self._title, self._info = title, info
         self._old, self._new = ({} if one.declared is None else one.declared.fields for one in (before, after))
         self._earlier = before.migrations
         self._running = [one for one in after.migrations[before.level : after.level] if not one.is_abandoned]
         self._withdrawn = before.migrations[after.level : before.level]
         self._records: dict[str, list[RecordChange]] = {
-            name: list(record_changes(kind, name, before.annotations[name][-1].sketch, renamed))
+            name: list(record_changes(info, name, before.annotations[name][-1].sketch, renamed))
             for name, stamp in self._new.items()
             if self._old.get(name, stamp) != stamp
         }
@@ -120,7 +120,7 @@ class _Comparison:
         for name, stamp in self._new.items():
             if stamp != self._old.get(name):
                 change = "changed" if name in self._old else "added"
-                yield f"{self._title}.{name}: field {change} ({self._kind.types[name].name})"
+                yield f"{self._title}.{name}: field {change} ({self._info.types[name].name})"
                 yield from (f"  {line}" for one in self._records.get(name, ()) for line in one.lines())
         for one in self._running:
             each, method = "entry" if one.target else "object", f"{self._title}.{name_of_migration(one.target)}"
@@ -150,7 +150,7 @@ class _Comparison:
 
     def _unread(self, fields: list[str], target: str) -> list[str]:
         """The fields that no migration reads. Reading one takes its name as a string, perhaps in a helper."""
-        sources = b"\n".join(self._kind.sources.values()) if self._is_migrated(target) else b""
+        sources = b"\n".join(self._info.sources.values()) if self._is_migrated(target) else b""
         return [name for name in fields if not re.search(f"[\"']{name}[\"']".encode(), sources)]
 
     def unreadable(self) -> Iterator[str]:
@@ -162,7 +162,7 @@ class _Comparison:
                     yield f"{problem}, as {misfit}, or write the migration `{name_of_migration(target)}`"
 
     def _target_of(self, field: str) -> str:
-        return field if field in self._kind.containers else ""
+        return field if field in self._info.containers else ""
 
     def _is_migrated(self, target: str) -> bool:
         """A rollback counts too: it returns to the fields that the values which were not migrated still have."""

@@ -12,7 +12,7 @@ from uuid import UUID
 
 from msgspec import Raw
 
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.values import codec
 from quorate.objects.values.hints import Choice, Collection, Constrained, Dictionary, Either, Record, Row, Type
 from quorate.objects.values.instances import layout_of
@@ -23,12 +23,12 @@ _WORDS: Final = ("apples", "pears", "plums", "", "ä ö")
 _DEEPEST: Final = 4
 
 
-def sample_call(kinds: dict[str, Kind], random: Random) -> tuple[bytes, str]:
+def sample_call(infos: dict[str, ClassInfo], random: Random) -> tuple[bytes, str]:
     """Return a random operation with one call, and its method's title, such as `Account.deposit`."""
-    kind = kinds[random.choice(sorted(name for name in kinds if kinds[name].methods))]
-    method = kind.methods[random.choice(sorted(kind.methods))]
+    info = infos[random.choice(sorted(name for name in infos if infos[name].methods))]
+    method = info.methods[random.choice(sorted(info.methods))]
     arguments = {name: sample(declared, random) for name, declared in method.types.items()}
-    call = Call(kind.full_name, random.choice("abc"), method.name, Raw(codec.write(arguments)))
+    call = Call(info.full_name, random.choice("abc"), method.name, Raw(codec.write(arguments)))
     return encode_plain([WITH_TYPES, call]), method.title
 
 

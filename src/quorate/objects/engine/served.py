@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from quorate import features
 from quorate.errors import NotReady
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.determinism.agreed_values import PATCHES
 from quorate.objects.determinism.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
@@ -26,20 +26,20 @@ from quorate.objects.values.instances import layout_of
 from quorate.objects.values.renamed_fields import LostFields
 from quorate.objects.values.scopes import MarkingScope, Renamed, Scope
 
-_Kinds = Mapping[str, Kind]
-_Use = Callable[[str], _Kinds]
+_ClassInfos = Mapping[str, ClassInfo]
+_Use = Callable[[str], _ClassInfos]
 
 
-def _packages_of(kinds: Mapping[str, Kind]) -> frozenset[str]:
+def _packages_of(infos: Mapping[str, ClassInfo]) -> frozenset[str]:
     """The top-level packages of the user's classes and of their modules, and Quorate's."""
-    names = [name for kind in kinds.values() for name in (kind.module, *kind.sources)]
+    names = [name for info in infos.values() for name in (info.module, *info.sources)]
     return frozenset(name.replace("/", ".").partition(".")[0] for name in ("quorate", *names))
 
 
 class Served:
     """The classes of the active version. `use(version)` switches to a version's modules and returns its classes."""
 
-    def __init__(self, kinds: _Kinds, catalogue: Catalogue, use: _Use, *, guards_deletion: bool = False) -> None:
+    def __init__(self, infos: _ClassInfos, catalogue: Catalogue, use: _Use, *, guards_deletion: bool = False) -> None:
         self.catalogue: Final = catalogue
         self.guards_deletion: Final = guards_deletion
         """Whether the classes may have rules about their callers, which a deletion would get around."""
@@ -51,30 +51,30 @@ class Served:
         self._earlier: Final[dict[tuple[str, str, int, int], StoredClass]] = {}
         self.trouble: NotReady | None = None
         """The error raised if a migration's code version is missing here. Saved in case the method catches it."""
-        self.scope: Final = self._scope_of(kinds)
+        self.scope: Final = self._scope_of(infos)
         self._marking: Final = MarkingScope(homes=catalogue.homes, renamed=catalogue.renamed)
-        exact = self._scope_of(kinds, is_exact=True)
+        exact = self._scope_of(infos, is_exact=True)
         is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
         agree_on_time_in_adapters()
-        self.own_packages: Final = _packages_of(kinds)
+        self.own_packages: Final = _packages_of(infos)
         self.classes: Final[dict[str, StoredClass]] = {}
         """The classes by storage name."""
-        for kind in kinds.values():
-            _ = kind.module_values  # snapshot before any method can change them
-            name = catalogue.name_of(kind)
-            if kind.is_built_in:  # they hold any client's values, whose class names may clash with ours
-                stored = StoredClass(kind, name, history_of_built_in(kind), 0, exact, self._in_version, is_neutral=True)
+        for info in infos.values():
+            _ = info.module_values  # snapshot before any method can change them
+            name = catalogue.name_of(info)
+            if info.is_built_in:  # they hold any client's values, whose class names may clash with ours
+                stored = StoredClass(info, name, history_of_built_in(info), 0, exact, self._in_version, is_neutral=True)
             else:
-                stored = self._in_force(kind, name, is_lenient=is_lenient)
+                stored = self._in_force(info, name, is_lenient=is_lenient)
             self.classes[name] = self._with_checks(stored)
-        self.class_values: Final = ClassValues([one for one in kinds.values() if not (one.is_built_in or is_lenient)])
+        self.class_values: Final = ClassValues([one for one in infos.values() if not (one.is_built_in or is_lenient)])
         self._by_class: Final = {
-            one.kind.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
+            one.info.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
         }
         """The classes by type, for `open_object`. Here built-in ones check their values too, as methods use them."""
         self._by_name: Final[dict[str, list[StoredClass]]] = {}
         for stored in self.classes.values():
-            self._by_name.setdefault(stored.kind.name, []).append(stored)
+            self._by_name.setdefault(stored.info.name, []).append(stored)
 
     @cached_property
     def _removed(self) -> dict[str, set[str]]:
@@ -91,20 +91,20 @@ class Served:
         """The prefixes reserved by `quorate.keeps`, each with its keeper's name, by the kept class's full name."""
         kept: dict[str, dict[str, str]] = {}
         for _, keeper in sorted(self.classes.items()):
-            for name, prefix in kept_by(keeper.kind.cls):
-                kept.setdefault(name, {})[prefix] = keeper.kind.name
+            for name, prefix in kept_by(keeper.info.cls):
+                kept.setdefault(name, {})[prefix] = keeper.info.name
         return kept
 
     @cached_property
     def shortcuts(self) -> dict[str, frozenset[str]]:
         """The calls that `multi_party` refuses (`shortcuts_of`), by the storage name of their class."""
-        return {name: shortcuts_of(stored.kind.cls) for name, stored in self.classes.items()}
+        return {name: shortcuts_of(stored.info.cls) for name, stored in self.classes.items()}
 
     @cached_property
     def read_methods(self) -> set[tuple[str, str]]:
         """The full class name and the method name of each method that is marked with `quorate.reads`."""
-        kinds = (stored.kind for stored in self.classes.values())
-        return {(kind.full_name, name) for kind in kinds for name, method in kind.methods.items() if method.only_reads}
+        infos = (stored.info for stored in self.classes.values())
+        return {(info.full_name, name) for info in infos for name, method in info.methods.items() if method.only_reads}
 
     @cached_property
     def has_agreed_values(self) -> bool:
@@ -116,10 +116,10 @@ class Served:
         """Whether JSON calls omit a model's fields with `exclude=True`."""
         return self.catalogue.version_format >= features.EXCLUDED_FIELDS
 
-    def hides(self, kind: Kind, field: str) -> bool:
+    def hides(self, info: ClassInfo, field: str) -> bool:
         """Whether a raw read leaves out a field. A class with `allows("read")` chooses its readers itself."""
         is_private = field.startswith("_") and self.catalogue.version_format >= features.HIDDEN_FIELDS
-        return is_private and not self.checks_of(kind.cls, "read")
+        return is_private and not self.checks_of(info.cls, "read")
 
     @property
     def has_separate_draws(self) -> bool:
@@ -128,7 +128,7 @@ class Served:
 
     @cached_property
     def _needs_patches(self) -> bool:
-        own = [stored.kind.cls for stored in self.classes.values() if not stored.kind.is_built_in]
+        own = [stored.info.cls for stored in self.classes.values() if not stored.info.is_built_in]
         return self.has_agreed_values and not all(hasattr(cls, LOCAL_VALUES) for cls in own)
 
     def begin_call(self) -> None:
@@ -150,18 +150,18 @@ class Served:
         for stored in found:
             if (
                 (len(found) == 1 and not is_removed)
-                or stored.kind.module == module
+                or stored.info.module == module
                 or (not module and stored.name == name)
             ):
                 return stored
         if is_removed:
             raise LookupError(f"the replicas no longer have this class {name}, but only another one of that name")
-        modules = " and ".join(sorted(stored.kind.module for stored in found))
+        modules = " and ".join(sorted(stored.info.module for stored in found))
         raise LookupError(f"the replicas have a class {name} in {modules}: import it from one of these")
 
     def is_the_only_one(self, stored: StoredClass) -> bool:
         """Whether the class's name has always been unique."""
-        return len(self._by_name[stored.kind.name]) == 1 and stored.kind.name not in self._removed
+        return len(self._by_name[stored.info.name]) == 1 and stored.info.name not in self._removed
 
     def write_for_any_client(self, value: Any) -> bytes:
         """Encode a built-in class's result. Clients resolve classes by name, so a value is marked if its class name is
@@ -201,11 +201,11 @@ class Served:
     def _with_checks(self, stored: StoredClass) -> StoredClass:
         if self.catalogue.version_format < features.DECLARED_CHECKS:
             return stored
-        return replace(stored, enforcement=Enforcement(stored.kind, stored.scope, self.own_packages))
+        return replace(stored, enforcement=Enforcement(stored.info, stored.scope, self.own_packages))
 
-    def _in_force(self, kind: Kind, name: str, *, is_lenient: bool) -> StoredClass:
+    def _in_force(self, info: ClassInfo, name: str, *, is_lenient: bool) -> StoredClass:
         history = self.catalogue.classes[name]
-        stored = StoredClass(kind, name, history, history.level, self.scope, self._in_version, is_lenient)
+        stored = StoredClass(info, name, history, history.level, self.scope, self._in_version, is_lenient)
         return replace(stored, version=self._version, step=history.step)
 
     def _in_version(
@@ -213,22 +213,22 @@ class Served:
     ) -> Any:
         version, key = self._version, (present.name, migration.version, migration.level, migration.step)
         try:
-            kinds = self._switch(migration.version)
+            infos = self._switch(migration.version)
             if key not in self._earlier:
-                modules = (present.kind.module, *present.history.former_modules)
-                found = (kinds.get(f"{module}:{present.kind.name}") for module in modules)
-                kind = next(filter(None, found), None) or kinds[present.kind.name]
+                modules = (present.info.module, *present.history.former_modules)
+                found = (infos.get(f"{module}:{present.info.name}") for module in modules)
+                info = next(filter(None, found), None) or infos[present.info.name]
                 is_lenient = migration.version == self.catalogue.lenient
                 earlier = replace(present, version=migration.version, level=migration.level, step=migration.step)
                 earlier = replace(earlier, enforcement=None)  # a violation would make stored data unreadable
                 self._earlier[key] = replace(
-                    earlier, kind=kind, scope=self._earlier_scope(kinds), is_lenient=is_lenient, is_migrating=True
+                    earlier, info=info, scope=self._earlier_scope(infos), is_lenient=is_lenient, is_migrating=True
                 )
             return _in_own_context(run, self._earlier[key])
         finally:
             self._switch(version)
 
-    def _switch(self, version: str) -> Mapping[str, Kind]:
+    def _switch(self, version: str) -> Mapping[str, ClassInfo]:
         self._version = version
         try:
             return self._use(version)
@@ -236,21 +236,21 @@ class Served:
             self.trouble = error
             raise
 
-    def _earlier_scope(self, kinds: Mapping[str, Kind]) -> Scope:
+    def _earlier_scope(self, infos: Mapping[str, ClassInfo]) -> Scope:
         """Return the classes for decoding values under an earlier code version. Values of a class that this version
         lacks must not be decoded as another class of the same name.
         """
-        classes, homes = [cls for kind in kinds.values() for cls in kind.classes], self.catalogue.homes
+        classes, homes = [cls for info in infos.values() for cls in info.classes], self.catalogue.homes
         own = {(layout.name, layout.module) for layout in filter(None, map(layout_of, classes))}
         namesakes = ((name, home) for name, each in homes.items() if len(each) > 1 for home in each)
         lacking = [(name, home) for name, home in namesakes if all((name, module) not in own for module in home)]
         gone: Renamed = {f"{module}:{name}": [] for name, home in lacking for module in home}
         return Scope(classes, homes=homes, renamed=gone | self.catalogue.renamed)
 
-    def _scope_of(self, kinds: Mapping[str, Kind], *, is_exact: bool = False) -> Scope:
-        classes = [cls for kind in kinds.values() for cls in kind.classes]
+    def _scope_of(self, infos: Mapping[str, ClassInfo], *, is_exact: bool = False) -> Scope:
+        classes = [cls for info in infos.values() for cls in info.classes]
         if self.catalogue.version_format >= features.TEXT_VALUES:
-            classes += (cls for kind in kinds.values() if not kind.is_built_in for cls in pydantic_types_in(kind))
+            classes += (cls for info in infos.values() if not info.is_built_in for cls in pydantic_types_in(info))
         return Scope(classes, is_exact=is_exact, homes=self.catalogue.homes, renamed=self.catalogue.renamed)
 
 

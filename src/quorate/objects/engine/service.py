@@ -29,7 +29,7 @@ from quorate.messages.tree import Path
 from quorate.objects.code.versions import Versions
 from quorate.objects.coordination import leases, lock_queues
 from quorate.objects.declaration.builtin_methods import OF_SERVICE
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.engine import outcomes, ticks
 from quorate.objects.engine.active_version import TOKEN_FLOOR_KEY, VERSION_KEY, ActiveVersion
 from quorate.objects.engine.direct import Request, begin_request, is_exempt, plans_of
@@ -72,8 +72,8 @@ _DRAWS: Final = b"\0random"
 class ObjectsService(TableService):
     """A service that hosts replicated objects of the given classes."""
 
-    def __init__(self, kinds: dict[str, Kind], versions: Versions | None = None) -> None:
-        self.active = ActiveVersion(self.table, kinds, versions, self._learn_classes)
+    def __init__(self, infos: dict[str, ClassInfo], versions: Versions | None = None) -> None:
+        self.active = ActiveVersion(self.table, infos, versions, self._learn_classes)
         self._read_methods: Container[tuple[str, str]] = ()
         """The active classes' `Served.read_methods`, the fast path of `only_reads_in`."""
         self.stored_checksums = array("I", [0])
@@ -316,7 +316,7 @@ class ObjectsService(TableService):
             OUTPUT.write_traceback(surroundings, error)
             self.on_timer_failure(f"{timer.kind}.{timer.method} of {timer.name!r}", error)
         else:
-            if outgrows(self.table, rows, self.disk_headroom[0]) and not served.classes[timer.kind].kind.is_built_in:
+            if outgrows(self.table, rows, self.disk_headroom[0]) and not served.classes[timer.kind].info.is_built_in:
                 ticks.put_off(self, number, timer, context)
             else:
                 self.write(rows)
@@ -401,14 +401,16 @@ class ObjectsService(TableService):
 
     def sample_operation(self, random: Random) -> bytes:
         """Generate a random call from the methods' type hints, for the simulator."""
-        operation = sample_call({name: self.active.kinds[name] for name in self.sampled_kinds}, random)[0]
+        operation = sample_call({name: self.active.class_infos[name] for name in self.sampled_classes}, random)[0]
         checksum = crc32(operation)  # equal calls get equal keys, and some others collide
         return operation if checksum % 4 else with_key(operation, str(checksum % 256), 1)
 
     @property
-    def sampled_kinds(self) -> list[str]:
+    def sampled_classes(self) -> list[str]:
         """Names of the classes to sample: the user's, or else the built-in ones."""
-        return [name for name, kind in self.active.kinds.items() if not kind.is_built_in] or list(self.active.kinds)
+        return [name for name, info in self.active.class_infos.items() if not info.is_built_in] or list(
+            self.active.class_infos
+        )
 
     def next_seed(self, context: Context) -> bytes:
         """Return a distinct random seed per operation. The context's seed is shared by the whole batch."""
@@ -442,7 +444,7 @@ class ObjectsService(TableService):
 
     def suspended_timers(self) -> list[str]:
         """The methods whose timers wait for another version, as `Class.method`."""
-        return [f"{kind}.{method}" for kind, method in timers.suspended(ChangedRows(self.table))]
+        return [f"{info}.{method}" for info, method in timers.suspended(ChangedRows(self.table))]
 
     def needed_versions(self) -> set[str]:
         """The version in force, and those that a later call may need for a migration or a conversion."""
@@ -463,12 +465,12 @@ class ObjectsService(TableService):
     def _run_in_format_2(self, call: Call, context: Context, rows: ChangedRows) -> bytes:
         from quorate.legacy.format_2.execution import run
 
-        return run(self.active.kinds, call, context, rows)
+        return run(self.active.class_infos, call, context, rows)
 
     def _method_in_format_2(self, call: Call) -> tuple[Any, Any]:
         from quorate.legacy.format_2.execution import method_of
 
-        return method_of(self.active.kinds, call)
+        return method_of(self.active.class_infos, call)
 
     def _refuse_in_format_2(self, *_: Any, **__: Any) -> NoReturn:
         raise NotImplementedError(
@@ -484,13 +486,15 @@ def _log_timer_failure(title: str, error: Exception) -> None:
     logging.getLogger("quorate").warning("timer-failed", extra={"fields": fields})
 
 
-def service_of(module: str, kinds: dict[str, Kind], versions: Versions | None = None) -> Callable[[], ObjectsService]:
+def service_of(
+    module: str, infos: dict[str, ClassInfo], versions: Versions | None = None
+) -> Callable[[], ObjectsService]:
     """Return a service factory for a module's replicated classes. They are validated now, not at the first call."""
-    if not kinds:
+    if not infos:
         raise ConfigurationError(f"{module} has no replicated class: write `@quorate.replicated` above one")
-    for kind in kinds.values():
+    for info in infos.values():
         try:
-            kind.check()
+            info.check()
         except (TypeError, NameError) as error:
             raise ConfigurationError(f"service {module!r}: {error}") from error
-    return lambda: ObjectsService(kinds, versions)
+    return lambda: ObjectsService(infos, versions)

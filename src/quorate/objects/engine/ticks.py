@@ -80,7 +80,7 @@ def skip_tick(service: ObjectsService, context: Context) -> None:
 def _suspend(service: ObjectsService, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
     """Postpone a timer. For a user's method, suspend all its timers until a new version, as many may be due."""
     stored, rows = served.classes.get(timer.kind), ChangedRows(service.table)
-    if stored is not None and not stored.kind.is_built_in:
+    if stored is not None and not stored.info.is_built_in:
         timers.suspend(rows, timer)
     service.write(rows)
     put_off(service, number, timer, context)

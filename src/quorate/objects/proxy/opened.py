@@ -20,7 +20,7 @@ from quorate.errors import KeyReused, MethodFailed
 from quorate.objects.coordination.deliveries import GIVE_BACK
 from quorate.objects.coordination.lock_queues import TICKET, WAIT
 from quorate.objects.declaration.builtin_methods import DELETE, EVERY, FIELDS, HIDDEN, OF_SERVICE
-from quorate.objects.declaration.classes import Kind, kind_of, with_their_fields
+from quorate.objects.declaration.classes import ClassInfo, class_info, with_their_fields
 from quorate.objects.declaration.methods import Method
 from quorate.objects.proxy.idempotency import current_key, key_for, with_key
 from quorate.objects.proxy.stubs import Stub
@@ -75,7 +75,7 @@ class _Opened(NamedTuple):
     """The state of a proxy."""
 
     cluster: Cluster
-    kind: Kind | None
+    info: ClassInfo | None
     """The object's class, or None for calls of the service itself."""
     name: str
     scope: OpenScope
@@ -90,33 +90,33 @@ class Pending(Generic[_Result]):
 
     def __init__(self, opened: _Opened, method: Method, arguments: bytes) -> None:
         self.cluster: Final = opened.cluster
-        self.kind: Final = opened.kind
+        self.info: Final = opened.info
         self.method: Final = method
         self._opened: Final = opened
         self._arguments: Final = arguments
 
     def _written(self) -> Call:
-        assert self.kind is not None
-        return Call(self.kind.full_name, self._opened.name, self.method.name, msgspec.Raw(self._arguments))
+        assert self.info is not None
+        return Call(self.info.full_name, self._opened.name, self.method.name, msgspec.Raw(self._arguments))
 
     def _result(self, written: msgspec.Raw) -> Any:
-        kind, result = self.kind, self.method.read_result(written, self._opened.scope)
-        if kind is None or self.method.name != FIELDS:
+        info, result = self.info, self.method.read_result(written, self._opened.scope)
+        if info is None or self.method.name != FIELDS:
             return result
         hidden = result.pop(HIDDEN, [])
-        hidden += [name for name in kind.fields if name not in result and name.startswith("_")]
-        missing = [name for name in kind.fields if name not in result and name not in hidden]
-        if missing and (unknown := [name for name in result if name not in kind.fields]):
+        hidden += [name for name in info.fields if name not in result and name.startswith("_")]
+        missing = [name for name in info.fields if name not in result and name not in hidden]
+        if missing and (unknown := [name for name in result if name not in info.fields]):
             raise TypeError(
-                f"{kind.cls.__name__} has `{unknown[0]}` at the replicas, and no `{missing[0]}`: use their version"
+                f"{info.cls.__name__} has `{unknown[0]}` at the replicas, and no `{missing[0]}`: use their version"
             )
-        fields = kind.new_fields(missing) | result
-        return _copy_without(kind.cls, frozenset(hidden), fields) if hidden else kind.make(fields)
+        fields = info.new_fields(missing) | result
+        return _copy_without(info.cls, frozenset(hidden), fields) if hidden else info.make(fields)
 
     def _error(self, told: Raised | RaisedWithTypes) -> Exception:
         if isinstance(told, RaisedWithTypes):
             return read_exception(told.error, self._opened.scope, self.method.title)
-        module = None if self.kind is None else sys.modules.get(self.kind.cls.__module__)
+        module = None if self.info is None else sys.modules.get(self.info.cls.__module__)
         found = getattr(module, told.kind, None) or getattr(builtins, told.kind, None)
         if isinstance(found, type) and issubclass(found, Exception):
             with suppress(TypeError):  # its __init__ takes something else
@@ -210,22 +210,22 @@ def open_object(cls: type[_Class], name: str, cluster: Cluster) -> _Class:
             f'the name of an object is text, not empty and without NUL: cluster.open({cls.__name__}, "alice")'
         )
     plain: type[Any] = get_origin(cls) or cls  # quorate.Queue[str] is a quorate.Queue
-    remote, kind, scope = _class_of(plain, get_args(cls))  # type: ignore[arg-type]
+    remote, info, scope = _class_of(plain, get_args(cls))  # type: ignore[arg-type]
     opened: Any = object.__new__(remote)
-    opened.__dict__[_OPENED] = _Opened(cluster, kind, name, scope)
+    opened.__dict__[_OPENED] = _Opened(cluster, info, name, scope)
     return cast(_Class, opened)
 
 
 def without_types(opened: _Class) -> _Class:
     """Reopen a proxy without type arguments, so that it accepts any values: `Dict[str, Job]` becomes `Dict`."""
     inside = vars(opened)[_OPENED]
-    return cast(_Class, open_object(inside.kind.cls, inside.name, inside.cluster))
+    return cast(_Class, open_object(inside.info.cls, inside.name, inside.cluster))
 
 
 def call_of_all(cls: type[Any], cluster: Cluster, name: str, call: str, arguments: tuple[Any, ...]) -> Pending[Any]:
     """Build a built-in call common to all classes (`objects.declaration.classes.EVERY`)."""
-    kind = kind_of(get_origin(cls) or cls)
-    return _Opened(cluster, kind, name, kind.scope).call(EVERY[call], arguments, {})
+    info = class_info(get_origin(cls) or cls)
+    return _Opened(cluster, info, name, info.scope).call(EVERY[call], arguments, {})
 
 
 def call_of_service(cluster: Cluster, name: str, arguments: tuple[Any, ...]) -> Pending[Any]:
@@ -256,19 +256,19 @@ def watched_call(watched: Any) -> Pending[Any]:
         if not watched.method.only_reads:
             raise TypeError(f"{watched.method.title} may change something: watch a method with `@quorate.reads`")
         other = getattr(watched.method.function, _WATCHED_AS, None)
-        return watched if other is None or watched.kind is None else _WatchedAs(watched, watched.kind.methods[other])
+        return watched if other is None or watched.info is None else _WatchedAs(watched, watched.info.methods[other])
     inside = getattr(watched, "__dict__", {}).get(_OPENED)
     if not isinstance(inside, _Opened):
         raise TypeError("watch an object that `cluster.open` returned, or a call: `quorate.call(alice.total)`")
-    if inside.kind is not None and inside.kind.containers:
-        name = inside.kind.cls.__name__
+    if inside.info is not None and inside.info.containers:
+        name = inside.info.cls.__name__
         raise TypeError(f"a {name} stores its entries one by one: watch one of its methods, as `quorate.call(it.size)`")
     return inside.call(EVERY[FIELDS], (), {})
 
 
 def written(calls: tuple[Pending[Any], ...]) -> tuple[bytes, bool]:
     """Encode calls as one operation. Return it and whether it is read-only."""
-    has_types = bool(calls) and calls[0].kind is not None
+    has_types = bool(calls) and calls[0].info is not None
     operation = encode_plain([WITH_TYPES] * has_types + [call._written() for call in calls])
     key = current_key.get() and key_for(call.method for call in calls)
     return with_key(operation, *key) if key else operation, all(call.method.only_reads for call in calls)
@@ -331,30 +331,30 @@ def aio(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, Awaitab
 
 
 @cache
-def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, OpenScope]:
+def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], ClassInfo, OpenScope]:
     """Build the proxy class of *cls*. Return it with the class metadata and the scope for decoding results.
 
     Its methods and properties call the cluster, and its fields raise AttributeError. *types* are the type arguments,
     such as `str` in `quorate.Queue[str]`.
     """
-    kind = kind_of(cls)
+    info = class_info(cls)
     given = dict(zip(getattr(cls, "__parameters__", ()), map(type_of, types), strict=False))
-    scope = OpenScope([*with_their_fields(classes_of(given.values())), *kind.classes]) if given else kind.scope
-    methods = kind.methods_with(given) if given else kind.methods
-    remote = {name: _remote(Stub(kind.full_name, one, scope, is_generic=bool(given))) for name, one in methods.items()}
+    scope = OpenScope([*with_their_fields(classes_of(given.values())), *info.classes]) if given else info.scope
+    methods = info.methods_with(given) if given else info.methods
+    remote = {name: _remote(Stub(info.full_name, one, scope, is_generic=bool(given))) for name, one in methods.items()}
     names: dict[str, Any] = {
         name: property(function) if isinstance(getattr(cls, name), property) else function
         for name, function in remote.items()
         if not name.endswith("=")
     }
-    names |= {name: property(_refuse_to_read(cls, name)) for name in kind.fields}
-    names |= {name: _refuse_class_value(cls, name) for name in kind.unannotated}
+    names |= {name: property(_refuse_to_read(cls, name)) for name in info.fields}
+    names |= {name: _refuse_class_value(cls, name) for name in info.unannotated}
     names |= {name: property(_refuse_to_run(cls, name)) for name in _other_descriptors(cls) if name not in names}
     if "__iter__" in remote:
         names["__iter__"] = wraps(remote["__iter__"])(lambda self: iter(remote["__iter__"](self)))
     names |= {"__repr__": _describe, "__str__": _describe, "__eq__": _is_the_same, "__hash__": _hash}
     names["__setattr__"] = _setter_of(cls, remote)
-    return type(cls.__name__, (_Unannounced, cls), names), kind, scope
+    return type(cls.__name__, (_Unannounced, cls), names), info, scope
 
 
 def _copy_without(cls: type, hidden: frozenset[str], fields: dict[str, Any]) -> Any:
@@ -374,7 +374,7 @@ def _class_without(cls: type, hidden: frozenset[str]) -> type:
     names["__setattr__"] = object.__setattr__
     names["__reduce__"] = lambda self: (_copy_without, (cls, hidden, vars(self)))
     names["__repr__"] = lambda self: f"{cls.__name__}({', '.join(f'{key}={one!r}' for key, one in vars(self).items())})"
-    if kind_of(cls).is_dataclass:  # its own `==` would read the hidden fields
+    if class_info(cls).is_dataclass:  # its own `==` would read the hidden fields
         names["__eq__"] = lambda self, other: type(other) is type(self) and vars(other) == vars(self)
     return type(cls.__name__, (_Unannounced, cls), names)
 

@@ -20,7 +20,7 @@ from zlib import crc32
 
 import msgspec
 
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import Method
 from quorate.objects.schema.sketches import Sketch, sketch_of
 from quorate.objects.values.hints import Type, classes_of
@@ -53,26 +53,26 @@ Annotations = dict[str, list[Annotation]]
 """The annotation history of each field, container and method parameter, oldest first."""
 
 
-def places_of(kind: Kind) -> dict[str, Type]:
+def places_of(info: ClassInfo) -> dict[str, Type]:
     """Return a class's declared types, keyed by `field`, `[]field` for container entries, or `method.parameter`."""
-    places = kind.types | {ENTRIES + name: kind.types[name].parts[-1] for name in kind.containers}
-    for name in dir(kind.cls):
-        function = inspect.getattr_static(kind.cls, name, None)
+    places = info.types | {ENTRIES + name: info.types[name].parts[-1] for name in info.containers}
+    for name in dir(info.cls):
+        function = inspect.getattr_static(info.cls, name, None)
         if inspect.isfunction(function) and not name.startswith("__"):
             with suppress(TypeError, NameError, AttributeError, SyntaxError, ValueError):  # then no timer calls it
-                types = Method(kind.cls, name, function).types
+                types = Method(info.cls, name, function).types
                 _ = [one.shape for one in types.values()]  # this reads the annotations of its records
                 places |= {f"{name}.{parameter}": one for parameter, one in types.items()}
     return places
 
 
-def note_annotations(annotations: Annotations, kind: Kind, present: Stage, replaced: Stage | None) -> bool:
+def note_annotations(annotations: Annotations, info: ClassInfo, present: Stage, replaced: Stage | None) -> bool:
     """Record the annotations that changed in the *present* version. Return whether any did."""
     goes_back, has_changed = replaced is not None and present.level < replaced.level, False
     for one in (one for earlier in annotations.values() for one in earlier if one.first.level > present.level):
         one.converts_from = None  # values that missed a rolled-back migration stay unchanged
-    for place, declared in places_of(kind).items():
-        earlier, sketch = annotations.setdefault(place, []), sketch_of(declared, kind.classes)
+    for place, declared in places_of(info).items():
+        earlier, sketch = annotations.setdefault(place, []), sketch_of(declared, info.classes)
         new = Annotation(present, declared.shape, declared.shape, sketch)
         if earlier:
             new.sketch = sketch.with_lost_fields(earlier[-1].sketch)

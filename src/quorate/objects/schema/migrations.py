@@ -17,7 +17,7 @@ import msgspec
 
 from quorate import features
 from quorate.objects.containers import Map
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.fingerprints import LABEL, digest_of_code
 from quorate.objects.schema.conversions import Annotations, Stage, note_annotations
 from quorate.objects.schema.moves import homes_after, renamed_after
@@ -168,10 +168,10 @@ class Catalogue(msgspec.Struct, array_like=True):
     enums: dict[str, list[str]] = {}
     """The names of the members of each enum in a field, from format 6 on."""
 
-    def name_of(self, kind: Kind) -> str:
+    def name_of(self, info: ClassInfo) -> str:
         """Return a class's storage name. It is module-qualified if the short name was taken, and survives a move."""
-        namesakes = self.namesakes(kind.name).items()
-        return next((name for name, history in namesakes if history.module == kind.module), kind.name)
+        namesakes = self.namesakes(info.name).items()
+        return next((name for name, history in namesakes if history.module == info.module), info.name)
 
     def namesakes(self, name: str) -> dict[str, History]:
         """Return the history of every class that was ever called *name*, by storage name."""
@@ -190,10 +190,10 @@ def write_catalogue(catalogue: Catalogue) -> bytes:
 
 
 def updated(
-    catalogue: Catalogue, kinds: Mapping[str, Kind], version: str, state_format: int
+    catalogue: Catalogue, infos: Mapping[str, ClassInfo], version: str, state_format: int
 ) -> tuple[Catalogue, list[str]]:
     """Return the catalogue after activating *version*, and any reasons to refuse that upgrade."""
-    new, own = deepcopy(catalogue), [kind for kind in kinds.values() if not kind.is_built_in]
+    new, own = deepcopy(catalogue), [info for info in infos.values() if not info.is_built_in]
     new.version, refuses_guesses = version, state_format < features.GUESSES_ONLY_WARN
     if state_format >= features.PORTABLE_ENVIRONMENT and version not in (catalogue.version, catalogue.lenient):
         new.is_portable, new.has_agreed_values = True, state_format >= features.AGREED_VALUES
@@ -201,38 +201,38 @@ def updated(
         new.enums = enums_in(own) if new.version_format else {}
     new.homes, objections = homes_after(catalogue.homes, catalogue.renamed, own)
     new.renamed = renamed_after(catalogue.renamed, catalogue.homes, new.homes)
-    for name in dict.fromkeys(kind.name for kind in own):
-        objections += _give_names(new, [kind for kind in own if kind.name == name], kinds[name], catalogue.version)
-    for kind in own:
-        history = new.classes[new.name_of(kind)]
+    for name in dict.fromkeys(info.name for info in own):
+        objections += _give_names(new, [info for info in own if info.name == name], infos[name], catalogue.version)
+    for info in own:
+        history = new.classes[new.name_of(info)]
         is_of_format_2 = catalogue.version is None and catalogue.lenient == version
-        objections += likely_mistakes(history, kind) if refuses_guesses else []
-        objections += _note_migrations(history, kind, version, is_of_format_2)
-        objections += _note_containers(history, kind, is_of_format_2)
-        for target, chain in kind.chains.items():
+        objections += likely_mistakes(history, info) if refuses_guesses else []
+        objections += _note_migrations(history, info, version, is_of_format_2)
+        objections += _note_containers(history, info, is_of_format_2)
+        for target, chain in info.chains.items():
             history.inherited[target] = sorted({*history.inherited.get(target, ()), *(link.name for link in chain)})
-        objections += _forbidden_uses(kind)
-        if kind.sorted_maps and state_format < features.SORTED_MAPS:
-            objections.append(f"the SortedMap of {kind.name} needs state format 5: first upgrade with the old classes")
-        for name, method in kind.methods.items():
+        objections += _forbidden_uses(info)
+        if info.sorted_maps and state_format < features.SORTED_MAPS:
+            objections.append(f"the SortedMap of {info.name} needs state format 5: first upgrade with the old classes")
+        for name, method in info.methods.items():
             history.signatures[name] = _with_signature(list(method.types), history.signatures.get(name, []))
     return new, objections + (misplaced(own) if refuses_guesses else [])
 
 
-def likely_mistakes(history: History, kind: Kind) -> list[str]:
+def likely_mistakes(history: History, info: ClassInfo) -> list[str]:
     """Report functions in a class's new version that look like migrations but are not."""
     if history.declared is None:  # a new class has nothing to migrate
         return []
-    return near_misses(kind, history.signatures, have_fields_changed=history.shapes != _shapes_of(kind))
+    return near_misses(info, history.signatures, have_fields_changed=history.shapes != _shapes_of(info))
 
 
-def _forbidden_uses(kind: Kind) -> Iterator[str]:
+def _forbidden_uses(info: ClassInfo) -> Iterator[str]:
     """Report `quorate` functions that a migration must not use. Uses that this misses raise at run time."""
-    if any(used & _FUNCTIONS_OF_METHODS for used in kind.used_by_migrations.values()):
-        yield f"{kind.cls.__name__}: {ONLY_IN_METHODS}"
-    for target, used in kind.used_by_migrations.items():
+    if any(used & _FUNCTIONS_OF_METHODS for used in info.used_by_migrations.values()):
+        yield f"{info.cls.__name__}: {ONLY_IN_METHODS}"
+    for target, used in info.used_by_migrations.items():
         for name in sorted(used & _FUNCTIONS_OF_CALLS) if target else ():
-            yield f"{_title_of(kind, target)} cannot use `quorate.{name}()`, as it runs at each read: use a constant"
+            yield f"{_title_of(info, target)} cannot use `quorate.{name}()`, as it runs at each read: use a constant"
 
 
 def _with_signature(names: list[str], earlier: list[list[str]]) -> list[list[str]]:
@@ -244,99 +244,99 @@ def _with_signature(names: list[str], earlier: list[list[str]]) -> list[list[str
     return [names, *moved[:1], *(one for one in earlier if len(one) != len(names))]
 
 
-def history_of_built_in(kind: Kind) -> History:
+def history_of_built_in(info: ClassInfo) -> History:
     """Return a history for a built-in class, which has no versions."""
-    history = History(kind.module)
-    _note_containers(history, kind, is_of_format_2=True)
+    history = History(info.module)
+    _note_containers(history, info, is_of_format_2=True)
     return history
 
 
-def _give_names(catalogue: Catalogue, namesakes: list[Kind], last: Kind, replaced: str | None) -> list[str]:
+def _give_names(catalogue: Catalogue, namesakes: list[ClassInfo], last: ClassInfo, replaced: str | None) -> list[str]:
     """Assign storage names to classes that share a name, and return any reasons to refuse the upgrade. If exactly one
     such class disappears and one appears, it counts as moved to another module, and keeps its storage name.
     """
-    known, modules = catalogue.namesakes(last.name).values(), {kind.module for kind in namesakes}
+    known, modules = catalogue.namesakes(last.name).values(), {info.module for info in namesakes}
     for one in (one for one in known if one.module not in modules):
         for former in sorted(modules.intersection(one.former_modules) - {other.module for other in known})[:1]:
             one.move_to(former)  # a rollback to an earlier version
-    new = [kind for kind in namesakes if all(one.module != kind.module for one in known)]
+    new = [info for info in namesakes if all(one.module != info.module for one in known)]
     # A class without namesakes may also reappear in another module, versions later.
     in_force = [one for one in known if len(known) == 1 or (one.declared and one.declared.version) == replaced]
     left = [one for one in in_force if one.module not in modules]
     back = [one for one in known if one.module in modules and one not in in_force]
-    is_in_place_of_other = any(kind.module in one.former_modules for kind in new for one in known)
+    is_in_place_of_other = any(info.module in one.former_modules for info in new for one in known)
     is_unclear = bool(left and (new or back)) or is_in_place_of_other
     if len(left) == len(new) == 1 and not (back or is_in_place_of_other):
         left[0].move_to(new[0].module)
         return []
-    for kind in new:
-        name = kind.name if not known and kind is last else kind.full_name
+    for info in new:
+        name = info.name if not known and info is last else info.full_name
         while name in catalogue.classes:  # its class has moved away
             name = f":{name}"
-        catalogue.classes[name] = History(kind.module)
+        catalogue.classes[name] = History(info.module)
     remedy = "move, add or remove one at a time, and none to where another one was"
     return [f"it is unclear which class {last.name} is the one that was here: {remedy}"] if is_unclear else []
 
 
-def _shapes_of(kind: Kind) -> dict[str, int]:
-    described = ", ".join(sorted(f"{name}: {declared.shape}" for name, declared in kind.types.items()))
-    return {"": crc32(described.encode())} | {name: kind.types[name].parts[-1].shape for name in kind.containers}
+def _shapes_of(info: ClassInfo) -> dict[str, int]:
+    described = ", ".join(sorted(f"{name}: {declared.shape}" for name, declared in info.types.items()))
+    return {"": crc32(described.encode())} | {name: info.types[name].parts[-1].shape for name in info.containers}
 
 
-def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2: bool) -> list[str]:
-    shapes, migrations, objections, own = _shapes_of(kind), history.migrations, [], []
+def _note_migrations(history: History, info: ClassInfo, version: str, is_of_format_2: bool) -> list[str]:
+    shapes, migrations, objections, own = _shapes_of(info), history.migrations, [], []
     known = len(migrations)
-    for target, name in kind.migrations.items():
+    for target, name in info.migrations.items():
         earlier = [one for one in migrations if one.target == target]
         found = next((one for one in earlier if one.name == name), None)
-        if found is None and earlier and not _has_label(kind, target):
+        if found is None and earlier and not _has_label(info, target):
             last = earlier[-1]
-            is_alike = shapes[target] == last.after or kind.migrations_without_names[target] == last.without_names
+            is_alike = shapes[target] == last.after or info.migrations_without_names[target] == last.without_names
             found = last if is_alike else None
         if found is not None:
-            objections += _doubts(found, history, kind, version)
+            objections += _doubts(found, history, info, version)
         else:
-            objections += _repetition(earlier[-1], history, kind) if earlier else _no_entries(target, history, kind)
+            objections += _repetition(earlier[-1], history, info) if earlier else _no_entries(target, history, info)
             migrations.append(found := Migration(target, name, history.shapes.get(target, 0), shapes[target]))
             found.replaced = history.declared
         if is_of_format_2 and not target:
             from quorate.legacy.format_2.classes import shape_of
 
-            found.of_format_2 = shape_of(kind.hints), list(kind.fields) if _records_in(kind, kind.fields) else None
+            found.of_format_2 = shape_of(info.hints), list(info.fields) if _records_in(info, info.fields) else None
         own.append(found)
     if len(migrations) > known:
         for one in migrations[history.level : known]:
             one.is_abandoned = one.is_abandoned or one not in own
     level, history.level = history.level, _level_of(history, own, shapes, version)
-    objections += _late_corrections(history, kind, own, shapes) or _unclear_direction(history, kind, own, shapes)
-    objections += _stranded_entries(history, kind, level)
+    objections += _late_corrections(history, info, own, shapes) or _unclear_direction(history, info, own, shapes)
+    objections += _stranded_entries(history, info, level)
     replaced = None if history.declared is None else Stage(history.step, history.declared.version, level)
     history.step += note_annotations(
-        history.annotations, kind, Stage(history.step + 1, version, history.level), replaced
+        history.annotations, info, Stage(history.step + 1, version, history.level), replaced
     )
     for one in own:
-        _note_version(one, history, kind, version, is_new=one not in migrations[:level])
+        _note_version(one, history, info, version, is_new=one not in migrations[:level])
         one.after = shapes[one.target]
-    fields = {name: history.annotations[name][-1].stamp for name in kind.types}
+    fields = {name: history.annotations[name][-1].stamp for name in info.types}
     history.shapes, history.declared = shapes, Declared(version, history.level, fields, history.step)
     return objections
 
 
-def _has_label(kind: Kind, target: str) -> bool:
-    return hasattr(kind.upgrades[target], LABEL)
+def _has_label(info: ClassInfo, target: str) -> bool:
+    return hasattr(info.upgrades[target], LABEL)
 
 
-def _doubts(known: Migration, history: History, kind: Kind, version: str) -> list[str]:
+def _doubts(known: Migration, history: History, info: ClassInfo, version: str) -> list[str]:
     """Return reasons to refuse an upgrade whose migration could be either a fix of *known* or a new migration."""
-    title, replaced = _title_of(kind, known.target), history.declared and history.declared.version
-    if known.is_abandoned and known.name == kind.migrations[known.target]:
+    title, replaced = _title_of(info, known.target), history.declared and history.declared.version
+    if known.is_abandoned and known.name == info.migrations[known.target]:
         return [_ABANDONED.format(title=title)]
-    if _has_label(kind, known.target):
+    if _has_label(info, known.target):
         return []
-    if known.name != kind.migrations[known.target]:
-        is_renamed = known.without_names == kind.migrations_without_names[known.target]
+    if known.name != info.migrations[known.target]:
+        is_renamed = known.without_names == info.migrations_without_names[known.target]
         change = f"{title} has changed" + (" only in names" if is_renamed else ", and the fields have not")
-    elif known.code != kind.code_of_migrations[known.target]:
+    elif known.code != info.code_of_migrations[known.target]:
         change = f"code that {title} uses has changed"
     elif known in history.migrations[: history.level] and {replaced, version}.isdisjoint(known.contained_in):
         change = f"{title} has the code of an earlier migration"
@@ -345,64 +345,64 @@ def _doubts(known: Migration, history: History, kind: Kind, version: str) -> lis
     return [_UNCLEAR.format(change=change, name=known.name)]
 
 
-def _repetition(last: Migration, history: History, kind: Kind) -> list[str]:
+def _repetition(last: Migration, history: History, info: ClassInfo) -> list[str]:
     """Return a reason to refuse the upgrade if its new migration would repeat *last*: it has only been given a name, or
     was edited but still computes everything that *last* did.
     """
-    target, title = last.target, _title_of(kind, last.target)
+    target, title = last.target, _title_of(info, last.target)
     if history.declared is None or history.declared.version not in last.contained_in:
         return []
-    if last.name == digest_of_code(kind.upgrades[target]) and last.code == kind.code_of_migrations[target]:
+    if last.name == digest_of_code(info.upgrades[target]) and last.code == info.code_of_migrations[target]:
         return [_NAMED_LATE.format(title=title, name=last.name)]
-    if not _has_label(kind, target) and last.computation and set(last.computation) <= set(kind.computations[target]):
+    if not _has_label(info, target) and last.computation and set(last.computation) <= set(info.computations[target]):
         return [_UNCLEAR.format(change=f"{title} has changed, and still computes what it did", name=last.name)]
     return []
 
 
-def _no_entries(target: str, history: History, kind: Kind) -> list[str]:
+def _no_entries(target: str, history: History, info: ClassInfo) -> list[str]:
     """Return a reason to refuse the upgrade if an `upgrade_FIELD` names a renamed field, and so would never run."""
     before = {} if history.declared is None else history.declared.fields
-    gone = [name for name in before if name not in kind.fields]
+    gone = [name for name in before if name not in info.fields]
     if not target or target in before or target in history.containers or not gone:
         return []
     return [
-        f"{_title_of(kind, target)} would never run, as `{target}` is a new field: remove it, and fill the field in "
+        f"{_title_of(info, target)} would never run, as `{target}` is a new field: remove it, and fill the field in "
         f'`upgrade`, as from `old["{gone[0]}"]`'
     ]
 
 
-def _note_version(migration: Migration, history: History, kind: Kind, version: str, *, is_new: bool) -> None:
+def _note_version(migration: Migration, history: History, info: ClassInfo, version: str, *, is_new: bool) -> None:
     """Record that *version* contains a migration. *is_new* means that the replaced version had not run it."""
     migration.contained_in = [*(one for one in migration.contained_in if one != version), version][-_VERSIONS_MAX:]
-    migration.without_names = kind.migrations_without_names[migration.target]
-    migration.computation = kind.computations[migration.target]
-    code = kind.code_of_migrations[migration.target]
+    migration.without_names = info.migrations_without_names[migration.target]
+    migration.computation = info.computations[migration.target]
+    code = info.code_of_migrations[migration.target]
     later = history.migrations[migration.level : history.level] if migration.version and not migration.target else []
     changes_types = any(one.before != one.after for one in later)
-    lacks_fields = not migration.target and not set(migration.fields) <= set(kind.fields)
+    lacks_fields = not migration.target and not set(migration.fields) <= set(info.fields)
     level = migration.level if later and not changes_types else history.level
     if is_new or code != migration.code:
         migration.version, migration.level, migration.code = version, level, code
-        migration.fields, migration.kept_by, migration.step = list(kind.fields), None, history.step
+        migration.fields, migration.kept_by, migration.step = list(info.fields), None, history.step
     elif not changes_types and not lacks_fields:
         migration.kept_by = Declared(version, level, {}, history.step)
 
 
-def _stranded_entries(history: History, kind: Kind, level_before: int) -> list[str]:
+def _stranded_entries(history: History, info: ClassInfo, level_before: int) -> list[str]:
     """Return a reason to refuse the upgrade for each Map or Log that becomes a plain field without a migration. Its
     entries would not be moved into the object's row.
     """
     if history.level < level_before or any(not one.target for one in history.migrations[level_before : history.level]):
         return []
     return [
-        f'{kind.cls.__name__}.{name} is no Map or Log any more: set it from `old["{name}"]` in a new `upgrade`'
-        for name in kind.fields
-        if name in history.shapes and name not in kind.containers
+        f'{info.cls.__name__}.{name} is no Map or Log any more: set it from `old["{name}"]` in a new `upgrade`'
+        for name in info.fields
+        if name in history.shapes and name not in info.containers
     ]
 
 
-def _title_of(kind: Kind, target: str) -> str:
-    return f"{kind.cls.__name__}.{kind.upgrades[target].__name__}"
+def _title_of(info: ClassInfo, target: str) -> str:
+    return f"{info.cls.__name__}.{info.upgrades[target].__name__}"
 
 
 def _level_of(history: History, own: list[Migration], shapes: dict[str, int], version: str) -> int:
@@ -423,7 +423,7 @@ def _level_of(history: History, own: list[Migration], shapes: dict[str, int], ve
     return level
 
 
-def _late_corrections(history: History, kind: Kind, own: list[Migration], shapes: dict[str, int]) -> list[str]:
+def _late_corrections(history: History, info: ClassInfo, own: list[Migration], shapes: dict[str, int]) -> list[str]:
     """Return reasons to refuse an upgrade that corrects an earlier migration. A correction runs with its own version's
     class, so it is refused if the following migration expects other fields.
     """
@@ -432,40 +432,40 @@ def _late_corrections(history: History, kind: Kind, own: list[Migration], shapes
         later = history.migrations[history.migrations.index(one) + 1 : history.level]
         following = next((other for other in later if other.target == one.target and not other.is_abandoned), None)
         if following is not None and following.replaced is not None and following.before != shapes[one.target]:
-            objections.append(_FOLLOWED.format(title=_title_of(kind, one.target), version=following.replaced.version))
+            objections.append(_FOLLOWED.format(title=_title_of(info, one.target), version=following.replaced.version))
     return objections
 
 
-def _unclear_direction(history: History, kind: Kind, own: list[Migration], shapes: dict[str, int]) -> list[str]:
+def _unclear_direction(history: History, info: ClassInfo, own: list[Migration], shapes: dict[str, int]) -> list[str]:
     """Return reasons to refuse a version that drops the last migration and has the fields from before it. It is unclear
     whether such a version is meant as a rollback.
     """
     last = {one.target: one for one in history.migrations[: history.level] if not one.is_abandoned}
     return [
-        _BACK_OR_ON.format(title=kind.cls.__name__, version=one.replaced.version)
+        _BACK_OR_ON.format(title=info.cls.__name__, version=one.replaced.version)
         for target, one in last.items()
         if one not in own and one.replaced is not None
         if shapes.get(target) == one.before != history.shapes.get(target) and one.before != one.after
     ]
 
 
-def _records_in(kind: Kind, fields: tuple[str, ...]) -> list[type]:
-    return [cls for cls in classes_of(kind.types[name] for name in fields) if layout_of(cls) is not None]
+def _records_in(info: ClassInfo, fields: tuple[str, ...]) -> list[type]:
+    return [cls for cls in classes_of(info.types[name] for name in fields) if layout_of(cls) is not None]
 
 
-def _note_containers(history: History, kind: Kind, is_of_format_2: bool) -> list[str]:
+def _note_containers(history: History, info: ClassInfo, is_of_format_2: bool) -> list[str]:
     objections = []
-    for name, cls in kind.containers.items():
-        form = (True, _kinds_of_keys(kind.types[name].parts[0])) if issubclass(cls, Map) else (False, [])
+    for name, cls in info.containers.items():
+        form = (True, _kinds_of_keys(info.types[name].parts[0])) if issubclass(cls, Map) else (False, [])
         was_map, before = history.containers.get(name, form)
         if was_map != form[0] or (form[1] and not set(before) <= set(form[1])):
             objections.append(
-                f"the entries of {kind.cls.__name__}.{name} would not be found, as its keys are of another type now: "
+                f"the entries of {info.cls.__name__}.{name} would not be found, as its keys are of another type now: "
                 f'give the field a new name, and fill it from `old["{name}"]` in `upgrade`'
             )
         history.containers[name] = form
     if is_of_format_2:
-        history.containers_of_format_2 = list(kind.containers)
+        history.containers_of_format_2 = list(info.containers)
     return objections
 
 

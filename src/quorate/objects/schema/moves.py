@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.determinism.outline import module_in
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.scopes import Homes, Renamed
 
 
-def homes_after(before: Homes, renamed: Renamed, kinds: Iterable[Kind]) -> tuple[Homes, list[str]]:
-    """Return each value class's module history after activating *kinds*, and any reasons to refuse that."""
+def homes_after(before: Homes, renamed: Renamed, infos: Iterable[ClassInfo]) -> tuple[Homes, list[str]]:
+    """Return each value class's module history after activating *infos*, and any reasons to refuse that."""
     homes, objections = {}, []
-    for name, modules in sorted(_modules_by_name(kinds).items()):
+    for name, modules in sorted(_modules_by_name(infos).items()):
         known = before.get(name, [])
         stayed = [home for home in known if not modules.isdisjoint(home)]
         left = [home for home in known if modules.isdisjoint(home)]
@@ -61,13 +61,13 @@ def _has(homes: Homes, name: str, modules: list[str]) -> bool:
     return any(module in home for home in homes.get(name, ()) for module in modules)
 
 
-def _modules_by_name(kinds: Iterable[Kind]) -> dict[str, set[str]]:
+def _modules_by_name(infos: Iterable[ClassInfo]) -> dict[str, set[str]]:
     """Return the modules that define each value class name. Library classes are omitted, as they may differ between
     replicas."""
     found: dict[str, set[str]] = {}
-    for kind in kinds:
-        own = {kind.module, *map(module_in, kind.sources)}
-        for layout in filter(None, map(layout_of, kind.classes)):
+    for info in infos:
+        own = {info.module, *map(module_in, info.sources)}
+        for layout in filter(None, map(layout_of, info.classes)):
             if layout.module in own:
                 found.setdefault(layout.name, set()).add(layout.module)
     return found

@@ -15,7 +15,7 @@ from contextlib import suppress
 from functools import lru_cache, partial, partialmethod
 from typing import Any, Final
 
-from quorate.objects.declaration.classes import Kind, is_replicated
+from quorate.objects.declaration.classes import ClassInfo, is_replicated
 from quorate.objects.declaration.fingerprints import LABEL, definition_of, name_of_migration
 from quorate.objects.declaration.methods import Method
 from quorate.objects.determinism.outline import SOURCES_KEPT, tree_of
@@ -31,21 +31,21 @@ _NEAR_MISS: Final = (
 _CHANGES_OLD: Final = "{title} changes only `old`, which is not stored: let it set the fields of `self`"
 
 
-def near_misses(kind: Kind, methods_before: Collection[str], *, have_fields_changed: bool) -> list[str]:
+def near_misses(info: ClassInfo, methods_before: Collection[str], *, have_fields_changed: bool) -> list[str]:
     """Report likely migration mistakes in a class whose earlier versions had *methods_before*."""
-    targets, found = {name_of_migration(target): target for target in ("", *kind.containers)}, []
-    for name in sorted(set(dir(kind.cls)).difference(kind.fields)):
-        member, is_new = _without_binding(inspect.getattr_static(kind.cls, name, None)), name not in methods_before
+    targets, found = {name_of_migration(target): target for target in ("", *info.containers)}, []
+    for name in sorted(set(dir(info.cls)).difference(info.fields)):
+        member, is_new = _without_binding(inspect.getattr_static(info.cls, name, None)), name not in methods_before
         if name not in targets:
-            is_missed = _has_wrong_name(kind, name, member, is_new=is_new)
-        elif targets[name] in kind.upgrades:
+            is_missed = _has_wrong_name(info, name, member, is_new=is_new)
+        elif targets[name] in info.upgrades:
             is_missed = not _is_called_rightly(member)
         else:
-            is_missed = _has_wrong_form(kind, name, member, is_new=is_new, have_fields_changed=have_fields_changed)
+            is_missed = _has_wrong_form(info, name, member, is_new=is_new, have_fields_changed=have_fields_changed)
         if is_missed:
-            found.append(_NEAR_MISS.format(title=f"{kind.cls.__name__}.{name}"))
-    if "" in kind.upgrades and _changes_only_old(kind.upgrades[""]):
-        found.append(_CHANGES_OLD.format(title=f"{kind.cls.__name__}.upgrade"))
+            found.append(_NEAR_MISS.format(title=f"{info.cls.__name__}.{name}"))
+    if "" in info.upgrades and _changes_only_old(info.upgrades[""]):
+        found.append(_CHANGES_OLD.format(title=f"{info.cls.__name__}.upgrade"))
     return found
 
 
@@ -56,45 +56,45 @@ def _is_called_rightly(migration: Any) -> bool:
     return all(one.kind <= one.POSITIONAL_OR_KEYWORD for one in _parameters_of(migration))
 
 
-def _has_wrong_form(kind: Kind, name: str, member: Any, *, is_new: bool, have_fields_changed: bool) -> bool:
+def _has_wrong_form(info: ClassInfo, name: str, member: Any, *, is_new: bool, have_fields_changed: bool) -> bool:
     """Whether a member with a migration's name is a malformed migration. Ordinary methods such as `upgrade(self, plan)`
     pass, and so does None, which disables an inherited migration."""
-    if name not in kind.methods:
+    if name not in info.methods:
         return member is not None
-    return _takes_only_old(member) or (is_new and (_could_take_old(kind.methods[name]) or have_fields_changed))
+    return _takes_only_old(member) or (is_new and (_could_take_old(info.methods[name]) or have_fields_changed))
 
 
-def _has_wrong_name(kind: Kind, name: str, member: Any, *, is_new: bool) -> bool:
+def _has_wrong_name(info: ClassInfo, name: str, member: Any, *, is_new: bool) -> bool:
     """Whether a class member looks like a misnamed migration. Helpers are excluded: members that other code uses, and
     private members of a class that has a migration.
     """
     if not _is_code(member):
         return False
-    could_be_one = name not in kind.methods or _could_take_old(kind.methods[name])
+    could_be_one = name not in info.methods or _could_take_old(info.methods[name])
     is_similar = _takes_only_old(member) or (could_be_one and bool(_LIKE_UPGRADE.search(name)))
-    is_private_helper = name[0] == "_" and bool(kind.upgrades)
-    return (hasattr(member, LABEL) or (is_new and is_similar and not is_private_helper)) and not _is_used(name, kind)
+    is_private_helper = name[0] == "_" and bool(info.upgrades)
+    return (hasattr(member, LABEL) or (is_new and is_similar and not is_private_helper)) and not _is_used(name, info)
 
 
-def misplaced(kinds: Sequence[Kind]) -> list[str]:
+def misplaced(infos: Sequence[ClassInfo]) -> list[str]:
     """Report migrations defined outside a replicated class: in a dataclass, or at module level."""
-    replicated = {cls for kind in kinds for cls in (kind.cls, *kind.classes) if is_replicated(cls)}
+    replicated = {cls for info in infos for cls in (info.cls, *info.classes) if is_replicated(cls)}
     bases = {base for cls in replicated for base in cls.__mro__}
     titles = {
         function.__qualname__
-        for kind in kinds
-        for name, function in _functions_beside(kind, bases)
+        for info in infos
+        for name, function in _functions_beside(info, bases)
         if hasattr(function, LABEL) or (name.startswith("upgrade") and _takes_only_old(function))
-        if not _is_used(name, kind)
+        if not _is_used(name, info)
     }
     return [_NEAR_MISS.format(title=title) for title in sorted(titles)]
 
 
-def _functions_beside(kind: Kind, bases: Collection[type]) -> Iterator[tuple[str, Callable[..., Any]]]:
-    classes = [cls for cls in kind.classes if cls not in bases and cls.__module__ in kind.modules]
-    for names in (kind.names, *map(vars, classes)):
+def _functions_beside(info: ClassInfo, bases: Collection[type]) -> Iterator[tuple[str, Callable[..., Any]]]:
+    classes = [cls for cls in info.classes if cls not in bases and cls.__module__ in info.modules]
+    for names in (info.names, *map(vars, classes)):
         for name, member in names.items():
-            if inspect.isfunction(function := _without_binding(member)) and function.__module__ in kind.modules:
+            if inspect.isfunction(function := _without_binding(member)) and function.__module__ in info.modules:
                 yield name, function
 
 
@@ -134,9 +134,9 @@ def _takes_only_old(function: Any) -> bool:
     return bool(given) and given[0].name == "old" and all(one.default is not one.empty for one in others)
 
 
-def _is_used(name: str, kind: Kind) -> bool:
+def _is_used(name: str, info: ClassInfo) -> bool:
     """Whether the version's code references a function outside its definition."""
-    for source in kind.sources.values():
+    for source in info.sources.values():
         with suppress(SyntaxError, ValueError):  # a file that is never imported
             if name.encode() in source and name in _names_read_in(source):
                 return True

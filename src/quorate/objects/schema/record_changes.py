@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from enum import Enum
 from typing import NamedTuple
 
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.schema.sketches import Sketch, records_in, sketch_of
 from quorate.objects.values.hints import Record, classes_of
 from quorate.objects.values.instances import layout_of
@@ -40,10 +40,10 @@ class RecordChange(NamedTuple):
             yield from (f"a {self.record.name} has no room for their `{one}`: keep that field" for one in self.removed)
 
 
-def record_changes(kind: Kind, field: str, before: Sketch, renamed: Renamed) -> Iterator[RecordChange]:
+def record_changes(info: ClassInfo, field: str, before: Sketch, renamed: Renamed) -> Iterator[RecordChange]:
     """Compare each record that *field* can hold with the one of its name, or its former name, in *before*."""
-    after = sketch_of(kind.types[field], kind.classes)
-    for name, record in records_in(kind.types[field], kind.classes).items():
+    after = sketch_of(info.types[field], info.classes)
+    for name, record in records_in(info.types[field], info.classes).items():
         former = (one for one in before.records if name in renamed.get(one, ()))
         old, new = before.records.get(name), after.records[name]
         if old is None:
@@ -55,7 +55,7 @@ def record_changes(kind: Kind, field: str, before: Sketch, renamed: Renamed) -> 
         )
 
 
-def enums_in(kinds: Iterable[Kind]) -> dict[str, list[str]]:
+def enums_in(infos: Iterable[ClassInfo]) -> dict[str, list[str]]:
     """Return the names of the members, and of their aliases, of each enum that a field's annotation leads to."""
-    found = classes_of(declared for kind in kinds for declared in kind.types.values())
+    found = classes_of(declared for info in infos for declared in info.types.values())
     return dict(sorted((cls.__qualname__, list(cls.__members__)) for cls in found if issubclass(cls, Enum)))

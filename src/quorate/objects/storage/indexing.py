@@ -23,7 +23,7 @@ _read_queue: Final = msgspec.msgpack.Decoder(list[tuple[str, bytes]]).decode
 
 def unindexed(stored: StoredClass, rows: Rows, key: bytes) -> list[SortedMap[Any, Any]]:
     """Return an object's sorted maps whose index is incomplete."""
-    found = (stored.container(rows, key, name) for name in stored.kind.sorted_maps)
+    found = (stored.container(rows, key, name) for name in stored.info.sorted_maps)
     return [one for one in found if isinstance(one, SortedMap) and one._unindexed() is not None]
 
 

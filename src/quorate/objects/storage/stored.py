@@ -23,7 +23,7 @@ from quorate.contract.nesting import call_nested, with_equal_nesting
 from quorate.errors import NotReady
 from quorate.objects.containers import Log, Map, SortedMap, has_index
 from quorate.objects.containers.base import Container, Contents
-from quorate.objects.declaration.classes import Kind, no_field
+from quorate.objects.declaration.classes import ClassInfo, no_field
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.declaration.methods import Method
 from quorate.objects.outdated import as_one_call
@@ -82,9 +82,9 @@ class Fields(msgspec.Struct, frozen=True):
     misfits: dict[str, Misfit]
     """Fields whose values mismatch their annotations."""
 
-    def unannotated(self, kind: Kind) -> dict[str, tuple[int, Any]]:
-        """Return the stored fields that *kind* has as unannotated attributes, except formerly annotated ones."""
-        return {name: one for name, one in self.lost.items() if one[0] == _UNANNOTATED and name in kind.unannotated}
+    def unannotated(self, info: ClassInfo) -> dict[str, tuple[int, Any]]:
+        """Return the stored fields that *info* has as unannotated attributes, except formerly annotated ones."""
+        return {name: one for name, one in self.lost.items() if one[0] == _UNANNOTATED and name in info.unannotated}
 
 
 class Loaded(msgspec.Struct, eq=False):
@@ -105,7 +105,7 @@ class Loaded(msgspec.Struct, eq=False):
             values = own | self._placeholders(is_stored) if self.attached else own
             if written := stored.typed_fields.write(values, owners, stored.title_of_fields):
                 return stored.header + written
-        values = {name: own[name] for name in stored.kind.fields if name in own}
+        values = {name: own[name] for name in stored.info.fields if name in own}
         others = self._other_attributes(is_checked=owners is not None) if len(own) > len(values) else self.lost
         return stored.write(values | self._placeholders(is_stored), others, owners)
 
@@ -114,11 +114,11 @@ class Loaded(msgspec.Struct, eq=False):
         return {name: None for name, one in self.attached.items() if is_stored or own.get(name) is one}
 
     def _other_attributes(self, *, is_checked: bool) -> dict[str, tuple[int, Any]]:
-        kind, own = self.stored.kind, self.instance.__dict__
+        info, own = self.stored.info, self.instance.__dict__
         for name in own if is_checked else ():
-            if not hasattr(kind.cls, name):  # a `cached_property` has its name in the class
-                raise no_field(kind.cls, name)
-        assigned = sorted(kind.unannotated.intersection(own)) if has_feature(features.UNANNOTATED_FIELDS) else []
+            if not hasattr(info.cls, name):  # a `cached_property` has its name in the class
+                raise no_field(info.cls, name)
+        assigned = sorted(info.unannotated.intersection(own)) if has_feature(features.UNANNOTATED_FIELDS) else []
         return self.lost | {name: (_UNANNOTATED, own[name]) for name in assigned}
 
     def take_replacements(self) -> dict[str, list[Any]]:
@@ -134,18 +134,18 @@ class Loaded(msgspec.Struct, eq=False):
     def _items(self, name: str, value: Any) -> list[Any]:
         stored = self.stored
         if isinstance(value, str | bytes) and not stored.is_lenient:
-            raise TypeError(f"{stored.kind.cls.__name__}.{name} is a Log: assign a list, not text")
+            raise TypeError(f"{stored.info.cls.__name__}.{name} is a Log: assign a list, not text")
         if isinstance(value, AbstractSet) and not isinstance(value, MappingView):
             if not stored.is_migrating:
-                raise TypeError(f"{stored.kind.cls.__name__}.{name} is a Log, and a set has no order: use `sorted`")
-            value = stored.kind.types[name].adapt(set(value))
+                raise TypeError(f"{stored.info.cls.__name__}.{name} is a Log, and a set has no order: use `sorted`")
+            value = stored.info.types[name].adapt(set(value))
         return list(value)
 
     def claim_containers(self, owners: codec.Owners) -> None:
         """Register the container fields' values in *owners*, so that storing them in another row too is an error."""
         for name in self.attached:
             if isinstance(value := self.instance.__dict__.get(name), Container | dict | list):
-                owners.claim([value], f"{self.stored.kind.cls.__name__}.{name}")
+                owners.claim([value], f"{self.stored.info.cls.__name__}.{name}")
 
     def fill(self, replacements: dict[str, list[Any]]) -> None:
         """Replace the contents of the named containers."""
@@ -166,7 +166,7 @@ class Loaded(msgspec.Struct, eq=False):
 class StoredClass:
     """Loads and stores a class's objects for one code version."""
 
-    kind: Kind
+    info: ClassInfo
     name: str
     """Key prefix of the class's objects."""
     history: History
@@ -200,7 +200,7 @@ class StoredClass:
 
     @cached_property
     def _stamps(self) -> dict[str, int]:
-        return {name: self.conversions.stamp_of(name, self.kind.types[name]) for name in self.kind.fields}
+        return {name: self.conversions.stamp_of(name, self.info.types[name]) for name in self.info.fields}
 
     @cached_property
     def header(self) -> bytes:
@@ -210,7 +210,7 @@ class StoredClass:
     @cached_property
     def title_of_fields(self) -> str:
         """The name of an object's row in error messages."""
-        return f"the fields of {self.kind.cls.__name__}"
+        return f"the fields of {self.info.cls.__name__}"
 
     @property
     def _may_convert(self) -> bool:
@@ -224,8 +224,8 @@ class StoredClass:
     @cached_property
     def typed_fields(self) -> typed.TypedCodec:
         """The compiled codec of the object's fields, which follow `header` in its row."""
-        kind = self.kind
-        types = {name: type_of(None) if name in kind.containers else kind.types[name] for name in kind.fields}
+        info = self.info
+        types = {name: type_of(None) if name in info.containers else info.types[name] for name in info.fields}
         return typed.NO_CODEC if self._may_convert else self._compiler.fields(types)
 
     def codecs_of(self, method: Method) -> tuple[typed.TypedCodec, typed.TypedCodec]:
@@ -234,19 +234,19 @@ class StoredClass:
 
     @cached_property
     def _method_codecs(self) -> dict[Method, tuple[typed.TypedCodec, typed.TypedCodec]]:
-        compiler, methods = self._compiler, () if self._may_convert else self.kind.methods.values()
+        compiler, methods = self._compiler, () if self._may_convert else self.info.methods.values()
         tests = {one: self.enforcement.quick_test_of(one) for one in methods if self.enforcement}
         return {m: (compiler.arguments(m.types, m.defaults, tests.get(m)), compiler.value(m.returns)) for m in methods}
 
     @cached_property
     def _contents(self) -> dict[str, Contents]:
-        return {name: self._contents_of(name) for name in self.kind.containers}
+        return {name: self._contents_of(name) for name in self.info.containers}
 
     def _contents_of(self, name: str) -> Contents:
-        key, value = (ANY, ANY, *(self.kind.types[name].parts if name in self.kind.containers else ()))[-2:]
+        key, value = (ANY, ANY, *(self.info.types[name].parts if name in self.info.containers else ()))[-2:]
         has_migrations = any(one.target == name for one in self.history.migrations)
         migrate = partial(self._migrated_entry, name) if has_migrations else None
-        title, is_migrating = f"{self.kind.cls.__name__}.{name}", self.is_migrating
+        title, is_migrating = f"{self.info.cls.__name__}.{name}", self.is_migrating
         converts = self.is_lenient or (is_migrating and bool(self.history.containers_of_format_2))
         contents = Contents(title, key, value, self.scope, self.level, migrate, self.is_lenient, converts, is_migrating)
         stamp, convert = self.conversions.stamp_of(ENTRIES + name, value), partial(self._converted_entry, name, value)
@@ -259,7 +259,7 @@ class StoredClass:
     ) -> Map[Any, Any] | Log[Any]:
         """Return an object's Map or Log, even if the field was removed."""
         head_key, cls = _prefix_of(key, name), Map if self.history.containers[name][0] else Log
-        if cls is Map and (name in self.kind.sorted_maps if contents is None else has_index(rows, head_key)):
+        if cls is Map and (name in self.info.sorted_maps if contents is None else has_index(rows, head_key)):
             cls = SortedMap
         return cls._attached(rows, head_key, contents or self._contents.get(name) or self._contents_of(name))
 
@@ -272,35 +272,35 @@ class StoredClass:
         fields = Fields({}, {}, {}) if row is None else self.read(row)
         for name, misfit in fields.misfits.items():
             raise TypeError(
-                f"an object was stored by an older version of {self.kind.cls.__name__}: "
-                f"{misfit.at(f'{self.kind.cls.__name__}.{name}')}; give the class a method "
+                f"an object was stored by an older version of {self.info.cls.__name__}: "
+                f"{misfit.at(f'{self.info.cls.__name__}.{name}')}; give the class a method "
                 "`def upgrade(self, old: dict)` that sets the fields from the old ones"
             )
         return self.assemble(rows, key, fields)
 
     def assemble(self, rows: Rows, key: bytes, fields: Fields, source: bytes | None = None) -> Loaded:
         """Build an object from *fields*, using defaults for missing ones."""
-        kind, values, attached = self.kind, fields.values, {}
-        if kind.problem and not self.is_lenient:
-            raise TypeError(kind.problem)
-        if kind.unsorted_loop and not self.is_lenient and not has_feature(features.GUESSES_ONLY_WARN):
-            raise TypeError(kind.unsorted_loop)
-        if len(values) < len(kind.fields):
-            values = values | self._new_fields(name for name in kind.fields if name not in values)
-        for name, cls in kind.containers.items():
+        info, values, attached = self.info, fields.values, {}
+        if info.problem and not self.is_lenient:
+            raise TypeError(info.problem)
+        if info.unsorted_loop and not self.is_lenient and not has_feature(features.GUESSES_ONLY_WARN):
+            raise TypeError(info.unsorted_loop)
+        if len(values) < len(info.fields):
+            values = values | self._new_fields(name for name in info.fields if name not in values)
+        for name, cls in info.containers.items():
             self.refuse_other_behaviour(name, values[name])
             attached[name] = self.container(rows, key, name)
             values[name] = cls(values[name]) if values[name] else attached[name]
         if lost := fields.lost:
-            values = values | {name: value for name, (_, value) in fields.unannotated(kind).items()}
+            values = values | {name: value for name, (_, value) in fields.unannotated(info).items()}
             lost = {name: one for name, one in lost.items() if name not in values}
-        return Loaded(self, key, kind.make(values), dict(attached), lost, source)
+        return Loaded(self, key, info.make(values), dict(attached), lost, source)
 
     def refuse_other_behaviour(self, name: str, value: Any) -> None:
         """Raise TypeError if a Map or Log field is given a value that it cannot imitate, such as a `defaultdict`."""
         if self._behaves_otherwise(value):
             raise TypeError(
-                f"{self.kind.cls.__name__}.{name} would not behave like a {type(value).__name__}: assign a plain "
+                f"{self.info.cls.__name__}.{name} would not behave like a {type(value).__name__}: assign a plain "
                 "`dict` or `list`"
             )
 
@@ -309,10 +309,10 @@ class StoredClass:
         return has_own_ways and not (self.is_lenient or self.is_migrating)
 
     def _new_fields(self, names: Iterable[str]) -> dict[str, Any]:
-        return {name: self._converted(name, value) for name, value in self.kind.new_fields(names).items()}
+        return {name: self._converted(name, value) for name, value in self.info.new_fields(names).items()}
 
     def _converted(self, name: str, value: Any) -> Any:
-        declared = self.kind.types[name]
+        declared = self.info.types[name]
         if not self.is_lenient and declared.fits(value):
             return value
         return declared.adapt(value, strictly=Strictly.unless(self.is_lenient))
@@ -322,32 +322,32 @@ class StoredClass:
         """Decode a row's fields, converting those whose annotation has changed. Only migrations pass *mutables*, which
         collects the mutable values; their row has already been through the conversions of earlier versions.
         """
-        kind, fields, problem = self.kind, Fields({}, {}, {}), ""
+        info, fields, problem = self.info, Fields({}, {}, {}), ""
         if has_types(row):
             written: bytes | msgspec.Raw
             _, shapes, written = _read_row(row)
             if mutables is None and not row.startswith(self.header):
-                written, stamps = self.through_earlier_versions(bytes(written), shapes_in(row), kind.types)
+                written, stamps = self.through_earlier_versions(bytes(written), shapes_in(row), info.types)
                 shapes = list(stamps.values())
             values, problem = codec.read_and_judge(written, self.scope, mutables)
             found = zip(values.items(), shapes, strict=True)
         else:
             raws = {name: raw for name, raw in _read_fields(row).items() if name != SHAPE}
-            values = {name: kind.types.get(name, ANY).read_format_2(raw) for name, raw in raws.items()}
+            values = {name: info.types.get(name, ANY).read_format_2(raw) for name, raw in raws.items()}
             values |= dict.fromkeys(self.history.containers_of_format_2)
             found = zip(values.items(), (self._stamps.get(name, ANY.shape) for name in values), strict=True)
         for (name, value), shape in found:
-            declared = kind.types.get(name)
+            declared = info.types.get(name)
             if declared is None:
                 fields.lost[name] = shape, value
                 continue
             try:
-                if value is not None or name not in kind.containers:
+                if value is not None or name not in info.containers:
                     value = value if shape == self._stamps[name] else self.adapted(value, shape, name, declared)
                     declared.check(value)
-                    if name in kind.containers and self._behaves_otherwise(value):
+                    if name in info.containers and self._behaves_otherwise(value):
                         raise Misfit(
-                            f"A {kind.containers[name].__name__} would not behave like a {type(value).__name__}"
+                            f"A {info.containers[name].__name__} would not behave like a {type(value).__name__}"
                         )
                     if problem and self.is_strict:
                         check_classes(value, self.scope)
@@ -383,7 +383,7 @@ class StoredClass:
     @with_equal_nesting
     def write(self, values: dict[str, Any], lost: dict[str, tuple[int, Any]], owners: codec.Owners | None) -> bytes:
         """Encode an object's row. Raises TypeError if a field cannot be stored or does not fit its annotation."""
-        title, types, header = self.kind.cls.__name__, self.kind.types, self.header
+        title, types, header = self.info.cls.__name__, self.info.types, self.header
         try:
             if self._may_convert:
                 values = codec.read(codec.write(values, self.scope), self.scope)
@@ -394,13 +394,13 @@ class StoredClass:
             raise TypeError(f"a field of {title} cannot be stored: {error}") from None
         for name, value in values.items():
             try:
-                if type(value) not in types[name].exact and name not in self.kind.containers:
+                if type(value) not in types[name].exact and name not in self.info.containers:
                     types[name].check(value)
             except Misfit as misfit:
                 raise TypeError(f"a field of {title} cannot be stored: {misfit.at(f'{title}.{name}')}") from None
-            if owners is not None and name not in self.kind.containers:
+            if owners is not None and name not in self.info.containers:
                 warn_of_floats(types[name], value, f"{title}.{name}")
-        if lost or list(values) != list(self.kind.fields):
+        if lost or list(values) != list(self.info.fields):
             shapes = [*(self._stamps[name] for name in values), *(shape for shape, _ in lost.values())]
             header = _ROW + encode(self.level) + encode(shapes)
         return header + written
@@ -411,7 +411,7 @@ class StoredClass:
         """Convert a value that was stored under another annotation. Raises Misfit."""
         changes = self.conversions.changes_since(stamp, place, declared)
         adapted = changes.adapt(value, strictly=Strictly.unless(self.is_lenient))
-        return like_default(changes, value, adapted, self.kind.defaults.get(place))
+        return like_default(changes, value, adapted, self.info.defaults.get(place))
 
     def through_earlier_versions(
         self, written: bytes, stamps: dict[str, int], types: Mapping[str, Type], prefix: str = ""
@@ -432,13 +432,13 @@ class StoredClass:
     def converted_row(self, row: bytes) -> bytes:
         """Convert a row's fields to this version's annotations where possible."""
         level, _, written = _read_row(row)
-        missed = self.through_earlier_versions(bytes(written), shapes_in(row), self.kind.types)
+        missed = self.through_earlier_versions(bytes(written), shapes_in(row), self.info.types)
         converted, stamps = self._convert(*missed, list(missed[1]), "")
         return _ROW + encode(level) + encode(list(stamps.values())) + converted
 
     @cached_property
     def _places(self) -> dict[str, Type]:
-        return places_of(self.kind)
+        return places_of(self.info)
 
     def _convert(
         self, written: bytes, stamps: dict[str, int], names: list[str], prefix: str
@@ -451,7 +451,7 @@ class StoredClass:
                 continue
             try:
                 new[name] = self.conversions.stamp_of(place, declared)
-                if new[name] != stamps[name] and not (values[name] is None and place in self.kind.containers):
+                if new[name] != stamps[name] and not (values[name] is None and place in self.info.containers):
                     declared.check(adapted := self.adapted(values[name], stamps[name], place, declared))
                     values[name] = adapted
             except Misfit:  # parts of it may have been converted in place, so all is read again
@@ -474,7 +474,7 @@ class StoredClass:
         migrations = self.history.migrations
         if any(one.target in targets for one in migrations[self.level : level]):
             raise TypeError(
-                f"an object was migrated by a later version of {self.kind.cls.__name__}: put that into force again, or "
+                f"an object was migrated by a later version of {self.info.cls.__name__}: put that into force again, or "
                 "write a new migration back to these fields"
             )
         later = enumerate(migrations[level : self.level], start=level + 1)
@@ -498,7 +498,7 @@ class StoredClass:
 
     @cached_property
     def _models(self) -> list[type]:
-        return models_among(self.kind.classes)
+        return models_among(self.info.classes)
 
     def missed_by(self, row: bytes) -> list[tuple[int, Migration]]:
         """Return an object's pending migrations. Entry migrations count while the entries are still in the object's own
@@ -576,10 +576,10 @@ class StoredClass:
         try:
             old = contents.read_plain(entry)
             with self.classes_kept():
-                value = call_nested(self.kind.upgrades[name], old)
+                value = call_nested(self.info.upgrades[name], old)
         finally:
             surround(before)
-        if value is None and name in self.kind.upgrades_without_result:
+        if value is None and name in self.info.upgrades_without_result:
             raise TypeError(f"`upgrade_{name}` has no `return`: let it return the new entry")
         written = contents.write(value)
         if type(value) is dict and isinstance(old, UnknownRecord):

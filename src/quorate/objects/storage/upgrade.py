@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from quorate.contract.nesting import call_nested
 from quorate.objects.containers.base import Container
-from quorate.objects.declaration.classes import Kind
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import finish
 from quorate.objects.rows import ChangedRows, Rows
 from quorate.objects.schema.migrations import Migration
@@ -58,13 +58,13 @@ def _completed(stored: StoredClass, rows: Rows, key: bytes, row: bytes, dropped:
     """Rewrite a row as the version *stored* would have written it, which the next migration expects. Return the new
     row, and the names in *dropped* that this version does not use for a container.
     """
-    _empty(stored, rows, key, dropped & stored.kind.containers.keys())
+    _empty(stored, rows, key, dropped & stored.info.containers.keys())
     fields = stored.read(row)
     if not fields.misfits:
         row = stored.assemble(rows, key, fields).stored_alone()
     elif has_types(row):
         row = stored.converted_row(row)
-    return row, dropped - stored.kind.containers.keys()
+    return row, dropped - stored.info.containers.keys()
 
 
 def _upgrade(
@@ -85,39 +85,39 @@ def _upgrade(
     twins.pair()
     seen |= old
 
-    kind, is_of_format_2 = stored.kind, migration.of_format_2 is not None
-    _note_former_containers(kind, fields, old)
+    info, is_of_format_2 = stored.info, migration.of_format_2 is not None
+    _note_former_containers(info, fields, old)
     # Under state format 2 a migration began with the defaults, and it may rely on that.
-    given = {name: one for name, one in fields.values.items() if name in kind.containers or not is_of_format_2}
+    given = {name: one for name, one in fields.values.items() if name in info.containers or not is_of_format_2}
     writer = stored if has_types(row) else replace(stored, is_lenient=True)  # `old` has lists for sets then
     changed = ChangedRows(rows)  # the containers of `old` stay as they were meanwhile
-    _empty(stored, changed, key, dropped & kind.containers.keys())
-    loaded = writer.assemble(changed, key, Fields(given, fields.unannotated(kind), {}))
-    defaults = [name for name in kind.fields if name not in given and name not in kind.containers]
+    _empty(stored, changed, key, dropped & info.containers.keys())
+    loaded = writer.assemble(changed, key, Fields(given, fields.unannotated(info), {}))
+    defaults = [name for name in info.fields if name not in given and name not in info.containers]
     run = partial(_call_upgrade, stored, loaded.instance, old, may_return=is_of_format_2)
 
     for name in _left_alone_by(run, loaded.instance, defaults, () if is_of_format_2 else fields.misfits, old):
         if name in fields.values:
             setattr(loaded.instance, name, fields.values[name])
         elif name in fields.misfits and (old[name] or getattr(loaded.instance, name)) and not is_of_format_2:
-            title = f"{kind.cls.__name__}.{name}"
+            title = f"{info.cls.__name__}.{name}"
             raise TypeError(f"`upgrade` has to set {title}: {fields.misfits[name].at(title)}")
     twins.rejoin(loaded.instance.__dict__)
     row = loaded.stored_alone()
     changed.pass_on()
-    return row, kind.containers
+    return row, info.containers
 
 
-def _note_former_containers(kind: Kind, fields: Fields, old: _Old) -> None:
+def _note_former_containers(info: ClassInfo, fields: Fields, old: _Old) -> None:
     """Mark plain fields that used to be a non-empty `Map` or `Log` as mismatched, so that `upgrade` must set them."""
-    for name in (name for name in kind.fields if name not in kind.containers):
+    for name in (name for name in info.fields if name not in info.containers):
         if isinstance(old.get(name), Container) and old[name].is_attached and old[name]:
             fields.values.pop(name, None)
             fields.misfits[name] = Misfit(f"it was a {type(old[name]).__name__}")
 
 
 def _call_upgrade(stored: StoredClass, instance: Any, old: _Old, *, may_return: bool) -> None:
-    upgrade = stored.kind.upgrades[""]
+    upgrade = stored.info.upgrades[""]
     with stored.classes_kept():
         result = call_nested(upgrade, instance, old)
         if inspect.iscoroutine(result) and not may_return:
