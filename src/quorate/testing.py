@@ -131,8 +131,8 @@ class _Service(ObjectsService):
 
     def allow_patches(self) -> None:
         """Accept changes made to classes since the last call, such as a test's monkeypatches."""
-        if self.active.served is not None:
-            self.active.served.class_values.accept_changes()
+        if self.active.registry is not None:
+            self.active.registry.class_values.accept_changes()
 
 
 @contextmanager

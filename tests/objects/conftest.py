@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.objects.engine.served import Served
+from quorate.objects.engine.class_registry import ClassRegistry
 from support.objects.migrations import Bank
 from support.objects.replica import Replica
 
@@ -14,15 +14,15 @@ from support.objects.replica import Replica
 @pytest.fixture(autouse=True)
 def only_needed_versions_are_used(monkeypatch):
     """A newcomer is let in with the versions that the catalogue calls needed. So no test may come to use another."""
-    switch, unforeseen = Served._switch, set()
+    switch, unforeseen = ClassRegistry._switch, set()
 
-    def checked(served, version):
-        catalogue = served.catalogue
+    def checked(registry, version):
+        catalogue = registry.catalogue
         needed = {"", catalogue.version}.union(*(one.needed_versions() for one in catalogue.classes.values()))
         unforeseen.update({version} - needed)
-        return switch(served, version)
+        return switch(registry, version)
 
-    monkeypatch.setattr(Served, "_switch", checked)
+    monkeypatch.setattr(ClassRegistry, "_switch", checked)
     yield
     assert not unforeseen
 

@@ -24,8 +24,8 @@ from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.active_version import VERSION_KEY
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.losses import losses_of_upgrade
-from quorate.objects.engine.served import Served
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.rows import MemoryRows
 from quorate.objects.schema.migrations import Catalogue, updated
@@ -233,10 +233,12 @@ def line(hint):
     ],
 )
 def test_what_was_stored_without_types_keeps_its_meaning(before, after, objection):
-    def served(hint):
+    def registry(hint):
         namespace = {"__annotations__": {"x": hint | None}, "x": None}
         infos = {"Till": class_info(quorate.replicated(type("Till", (), namespace)))}
-        return Served(infos, updated(Catalogue(lenient="first"), infos, "second", STATE_FORMAT)[0], lambda _: infos)
+        return ClassRegistry(
+            infos, updated(Catalogue(lenient="first"), infos, "second", STATE_FORMAT)[0], lambda _: infos
+        )
 
-    found = "".join(losses_of_upgrade(MemoryRows(), served(before), served(after), STATE_FORMAT))
+    found = "".join(losses_of_upgrade(MemoryRows(), registry(before), registry(after), STATE_FORMAT))
     assert objection in found if objection else not found

@@ -222,7 +222,7 @@ DOORS_TO_LEGACY = {
     ("objects/engine/service.py", "_run_in_format_2"),
     ("objects/schema/migrations.py", "_note_migrations"),
     ("objects/engine/execution.py", "_fields"),
-    ("objects/engine/inspection.py", "describe_served"),
+    ("objects/engine/inspection.py", "describe_classes"),
     ("objects/values/codec.py", "read_arguments"),
     ("redis/engine/scripts/script_runs.py", "_run_old"),
 }

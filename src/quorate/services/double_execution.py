@@ -26,8 +26,8 @@ from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.determinism.environment import set_portable
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.naming import Fields, Target, targets_of
-from quorate.objects.engine.served import Served
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.rows import ChangedRows
 from quorate.objects.storage.timers import Timer
@@ -95,9 +95,9 @@ class _Twice(ObjectsService):
     def _execute(self, operation: bytes, context: Context) -> bytes:
         return self._compare(targets_of(operation), partial(super()._execute, operation, context))
 
-    def fire(self, served: Served, number: int, timer: Timer, context: Context) -> None:
+    def fire(self, registry: ClassRegistry, number: int, timer: Timer, context: Context) -> None:
         target = Target(timer.kind, timer.name, timer.method)
-        self._compare([target], partial(super().fire, served, number, timer, context))
+        self._compare([target], partial(super().fire, registry, number, timer, context))
 
     def write(self, rows: ChangedRows) -> None:
         self._written |= {key: row for key, row in rows.changed.items() if row != self.table.get(key)}

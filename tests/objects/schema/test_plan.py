@@ -182,7 +182,7 @@ def test_a_version_from_before_format_6_says_how_to_get_its_rules(bank_of):
     assert "if only by a comment" in bank.plan(BEFORE).warnings[0]
     bank.switch(BEFORE + "# a comment")
     assert not bank.plan(BEFORE + "# a comment").warnings
-    assert bank.service.active.served.hides_excluded
+    assert bank.service.active.registry.hides_excluded
 
 
 def test_a_new_field_has_the_default_inside_pydantics_field(bank_of):

@@ -10,8 +10,8 @@ from quorate.core.ports import Context
 from quorate.objects.declaration.builtin_methods import NAMES
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import Method
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.inspection import SHOW
-from quorate.objects.engine.served import Served
 from quorate.objects.storage.stored import StoredClass
 from quorate.objects.wire.calls import Call
 
@@ -22,28 +22,28 @@ _HAS_RULES: Final = (
 
 
 def refuse_unless_open(
-    served: Served, stored: StoredClass, method: Method, call: Call, authority: Authority, context: Context
+    registry: ClassRegistry, stored: StoredClass, method: Method, call: Call, authority: Authority, context: Context
 ) -> None:
     """Raise unless this client may send the call at all."""
     if context.prefixes and not stored.key_of(call.name).startswith(context.prefixes):
         raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
-    if served.kept and call.method not in (NAMES, SHOW.name):
-        _refuse_if_kept(served, stored.info, call.name)
+    if registry.kept and call.method not in (NAMES, SHOW.name):
+        _refuse_if_kept(registry, stored.info, call.name)
     is_guarded = authority.is_multi_party and context.state_format >= features.SUBCLASS_RULES
-    if is_guarded and method.name in served.shortcuts[stored.name]:
+    if is_guarded and method.name in registry.shortcuts[stored.name]:
         # As for an unknown method, so that clients fall back to the public ones.
         raise LookupError(f"with multi_party, {stored.info.name} has no {method.name}: call its public methods")
 
 
-def _refuse_if_kept(served: Served, info: ClassInfo, name: str) -> None:
-    for prefix, keeper in served.kept.get(info.full_name, {}).items():
+def _refuse_if_kept(registry: ClassRegistry, info: ClassInfo, name: str) -> None:
+    for prefix, keeper in registry.kept.get(info.full_name, {}).items():
         if name.startswith(prefix):
             raise PermissionError(f"{keeper} keeps {info.name} {name!r} from direct use: call {keeper}")
 
 
-def why_not_deletable(served: Served, info: ClassInfo, authority: Authority, context: Context) -> str | None:
+def why_not_deletable(registry: ClassRegistry, info: ClassInfo, authority: Authority, context: Context) -> str | None:
     """Return why this client may not delete an object whose class has no `allows("delete")`, or None if it may."""
     if authority.is_multi_party:
         remedy = "no ready-made class does" if info.is_built_in else _NEEDS_CHECK
         return f"with multi_party the class must allow it, and {remedy}"
-    return _HAS_RULES if served.guards_deletion and not (info.is_built_in or context.is_administrator) else None
+    return _HAS_RULES if registry.guards_deletion and not (info.is_built_in or context.is_administrator) else None

@@ -15,9 +15,9 @@ from quorate.objects.coordination.leases import ABANDONED
 from quorate.objects.declaration.builtin_methods import VERSION, arguments_of_service
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.determinism.environment import set_portable
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.losses import losses_of_upgrade
 from quorate.objects.engine.permissions import names_caller
-from quorate.objects.engine.served import Served
 from quorate.objects.rows import ChangedRows
 from quorate.objects.schema.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
 from quorate.objects.storage import timers
@@ -41,7 +41,7 @@ class ActiveVersion:
         table: Table[Any],
         infos: dict[str, ClassInfo],
         versions: Versions | None,
-        on_change: Callable[[Served | None, int], None],
+        on_change: Callable[[ClassRegistry | None, int], None],
     ) -> None:
         self.table = table
         self.class_infos = infos
@@ -58,21 +58,21 @@ class ActiveVersion:
         """The batch in which this process last activated a version."""
         self.confirmed_format = 0
         """The state format under which the loaded classes were confirmed as active, or 0 if unconfirmed."""
-        self.served: Served | None = None
+        self.registry: ClassRegistry | None = None
         """The classes as served under the catalogue that was read last."""
         self._catalogue_row = b""
         self._unversioned_sources: Iterable[bytes] = ()
 
-    def prepare(self, context: Context) -> Served | None:
+    def prepare(self, context: Context) -> ClassRegistry | None:
         """Load the active classes and, except in a query, record them in the state. Return None under state formats 1
         and 2."""
         if self.confirmed_format == context.state_format:
-            return self.served if context.state_format >= features.TYPED_CLASSES else None
+            return self.registry if context.state_format >= features.TYPED_CLASSES else None
         self.follow()
         rows = ChangedRows(self.table)
-        served = self.serve(rows, context.state_format) if context.state_format >= features.TYPED_CLASSES else None
+        registry = self.serve(rows, context.state_format) if context.state_format >= features.TYPED_CLASSES else None
         if self.versions is not None:
-            set_portable(served is not None and served.catalogue.is_portable)
+            set_portable(registry is not None and registry.catalogue.is_portable)
         if self.version is not None and VERSION_KEY not in self.table:
             rows.put(VERSION_KEY, self.version)
         if context.state_format >= features.TIMERS_BY_OBJECT and timers.next_due(rows) is not None:
@@ -81,8 +81,8 @@ class ActiveVersion:
             for key, row in rows.changed.items():
                 self.table.put(key, row)
             self.confirmed_format = context.state_format
-            self._on_change(served, context.state_format)
-        return served
+            self._on_change(registry, context.state_format)
+        return registry
 
     def follow(self) -> None:
         """Switch to the classes of the active version."""
@@ -96,7 +96,7 @@ class ActiveVersion:
             raise
         self.trouble = None
 
-    def serve(self, rows: ChangedRows, state_format: int) -> Served:
+    def serve(self, rows: ChangedRows, state_format: int) -> ClassRegistry:
         """Return the active version's classes. If the catalogue is outdated, write the new one to *rows*."""
         row = rows.get(CATALOGUE)
         catalogue = Catalogue(lenient=self._version_of_format_2()) if row is None else read_catalogue(row)
@@ -105,14 +105,14 @@ class ActiveVersion:
         written = write_catalogue(catalogue)
         if written != row and catalogue.classes:
             rows.put(CATALOGUE, written)
-        if self.served is None or self._catalogue_row != written:
+        if self.registry is None or self._catalogue_row != written:
             use = (lambda _: self.class_infos) if self.versions is None else self.versions.class_infos
             is_guarded = catalogue.version_format >= features.GUARDED_DELETION and names_caller(self._sources())
-            self._catalogue_row, self.served = (
+            self._catalogue_row, self.registry = (
                 written,
-                Served(self.class_infos, catalogue, use, guards_deletion=is_guarded),
+                ClassRegistry(self.class_infos, catalogue, use, guards_deletion=is_guarded),
             )
-        return self.served
+        return self.registry
 
     def _sources(self) -> Iterable[bytes]:
         if self.versions is None or self.version is None:
@@ -134,7 +134,7 @@ class ActiveVersion:
 
     def replace_classes(self, infos: dict[str, ClassInfo], sources: list[bytes]) -> None:
         """Serve other classes without a switch of versions, as a test does that meets its classes one by one."""
-        self.class_infos, self._unversioned_sources, self.served = infos, sources, None
+        self.class_infos, self._unversioned_sources, self.registry = infos, sources, None
         self.forget()
 
     def call(self, call: Call, context: Context, rows: ChangedRows, authority: Authority) -> str | None:
@@ -156,9 +156,9 @@ class ActiveVersion:
             try:
                 before = read_catalogue(rows.get(CATALOGUE))
                 catalogue, objections = updated(before, infos, arguments[0], context.state_format)
-                assert self.served is not None
-                after = Served(infos, catalogue, self.versions.class_infos)
-                objections += losses_of_upgrade(rows, self.served, after, context.state_format)
+                assert self.registry is not None
+                after = ClassRegistry(infos, catalogue, self.versions.class_infos)
+                objections += losses_of_upgrade(rows, self.registry, after, context.state_format)
             finally:
                 self.versions.class_infos(self.version)  # for the rest of the operation
             if objections:

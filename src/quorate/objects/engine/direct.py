@@ -24,11 +24,11 @@ from quorate.objects.declaration.builtin_methods import OF_SERVICE
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.arguments import read_arguments
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.class_values import Baseline
 from quorate.objects.engine.execution import BYTE_WORK, ROW_WORK, Service
 from quorate.objects.engine.json_calls import JsonMethod
 from quorate.objects.engine.outcomes import Caller
-from quorate.objects.engine.served import Served
 from quorate.objects.outdated import as_one_call
 from quorate.objects.rows import ChangedRows, Rows
 from quorate.objects.storage.stored import StoredClass
@@ -136,38 +136,38 @@ class Request(NamedTuple):
     refuse_changes: Callable[[], None]
 
 
-def begin_request(served: Served, context: Context, service: Service) -> Request:
+def begin_request(registry: ClassRegistry, context: Context, service: Service) -> Request:
     """Create the state that the native fast-path calls of one context share."""
-    host, guard = DirectHost(service, context, served.has_agreed_values), served.class_values
+    host, guard = DirectHost(service, context, registry.has_agreed_values), registry.class_values
     surroundings = Surroundings(context, host)
-    served.begin_call()
+    registry.begin_call()
     return Request(
         context, surroundings, host, context.prefixes, service.reply_bytes_max, guard.baseline(), guard.refuse_changes
     )
 
 
-def plans_of(served: Served, state_format: int) -> dict[str, dict[str, Plan]]:
+def plans_of(registry: ClassRegistry, state_format: int) -> dict[str, dict[str, Plan]]:
     """Return the plans of all methods that can take the fast path, by class name and method name."""
     return {
         stored.info.name: {
-            name: _plan(served, stored, method, state_format)
-            for name, method in _methods(served, stored, state_format).items()
+            name: _plan(registry, stored, method, state_format)
+            for name, method in _methods(registry, stored, state_format).items()
             if method.only_reads or stored.enforcement is None or stored.enforcement.is_quick
         }
-        for stored in served.classes.values()
-        if served.is_the_only_one(stored) and _is_ordinary(stored) and stored.info.full_name not in served.kept
+        for stored in registry.classes.values()
+        if registry.is_the_only_one(stored) and _is_ordinary(stored) and stored.info.full_name not in registry.kept
     }
 
 
-def _methods(served: Served, stored: StoredClass, state_format: int) -> dict[str, Method]:
-    shortcuts = served.shortcuts[stored.name]
+def _methods(registry: ClassRegistry, stored: StoredClass, state_format: int) -> dict[str, Method]:
+    shortcuts = registry.shortcuts[stored.name]
     methods = {name: method for name, method in stored.info.methods.items() if name not in shortcuts}
     if state_format < features.JSON_CALLS:
         return methods
-    return methods | {name + JSON_SUFFIX: JsonMethod(method, served) for name, method in methods.items()}
+    return methods | {name + JSON_SUFFIX: JsonMethod(method, registry) for name, method in methods.items()}
 
 
-def is_exempt(served: Served, calls: Sequence[Call], state_format: int) -> bool:
+def is_exempt(registry: ClassRegistry, calls: Sequence[Call], state_format: int) -> bool:
     """Whether an operation is exempt from the work budget, and from rollback when its result is too large.
 
     For compatibility, state formats 3 and 4 exempt what the native extension of format 3 could execute: a single call
@@ -176,7 +176,7 @@ def is_exempt(served: Served, calls: Sequence[Call], state_format: int) -> bool:
     if state_format >= features.UNIFORM_LIMITS or len(calls) != 1 or calls[0].method in OF_SERVICE:
         return False
     try:
-        return served.named(calls[0].kind).info.has_simple_fields
+        return registry.named(calls[0].kind).info.has_simple_fields
     except LookupError:
         return False
 
@@ -187,7 +187,7 @@ def _is_ordinary(stored: StoredClass) -> bool:
     return not (is_special or info.cached_methods or info.problem or info.unsorted_loop)
 
 
-def _plan(served: Served, stored: StoredClass, method: Method, state_format: int) -> Plan:
+def _plan(registry: ClassRegistry, stored: StoredClass, method: Method, state_format: int) -> Plan:
     info, enforcement = stored.info, stored.enforcement
     parameters = None if enforcement and enforcement.parameters_of(method) else _simple_parameters(method)
     checks_fields = enforcement is not None and bool(enforcement.fields) and not method.only_reads
@@ -203,14 +203,16 @@ def _plan(served: Served, stored: StoredClass, method: Method, state_format: int
         header=stored.header,
         simple_fields=simple_fields if info.has_simple_fields and not checks_fields else None,
         read_fields=partial(_read_fields, stored, method.only_reads),
-        write_fields=partial(_write_fields, served, stored, method.only_reads, enforcement if checks_fields else None),
+        write_fields=partial(
+            _write_fields, registry, stored, method.only_reads, enforcement if checks_fields else None
+        ),
         attach=partial(Entries, stored) if info.containers else None,
         simple_parameters=parameters,
         read_arguments=partial(_read_arguments, stored, method, arguments, state_format),
         function=partial(as_one_call, function) if info.containers else function,  # an entry may be outdated
-        write_result=partial(method.write_result, write=served.write_for_any_client)
+        write_result=partial(method.write_result, write=registry.write_for_any_client)
         if stored.is_neutral
-        else partial(_write_result, method, result, served.without_lost_fields(result.write_any)),
+        else partial(_write_result, method, result, registry.without_lost_fields(result.write_any)),
         only_reads=method.only_reads,
         row_work=0 if is_free else ROW_WORK,
         rewrite_work=0 if is_free or method.only_reads or state_format >= features.NET_CHANGES else ROW_WORK,
@@ -251,7 +253,7 @@ def _read_fields(stored: StoredClass, only_reads: bool, written: bytes) -> Any:
 
 
 def _write_fields(
-    served: Served,
+    registry: ClassRegistry,
     stored: StoredClass,
     only_reads: bool,
     enforcement: Enforcement | None,
@@ -268,7 +270,7 @@ def _write_fields(
         owners.try_claim(by_id, stored.title_of_fields)
         for container in entries.containers.values():
             container.flush(None if only_reads else owners, only_changes=only_reads)
-        if (only_reads and entries.rows.changes) or served.trouble is not None:
+        if (only_reads and entries.rows.changes) or registry.trouble is not None:
             return None
         fields = fields | dict.fromkeys(entries.containers)
     written = stored.typed_fields.write(fields, owners)

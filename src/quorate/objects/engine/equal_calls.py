@@ -25,9 +25,9 @@ from msgspec.msgpack import Ext
 
 from quorate.contract.nesting import with_equal_nesting
 from quorate.objects.declaration.methods import BY_POSITION, Method
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.execution import method_of
 from quorate.objects.engine.json_calls import NO_CLASSES, JsonMethod
-from quorate.objects.engine.served import Served
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import is_pydantic_class
 from quorate.objects.values.display import alternatives, as_json_value, item_types
@@ -55,14 +55,16 @@ class CanonicalForm(NamedTuple):
 
 
 @with_equal_nesting
-def canonical_form(served: Served, operation: bytes, state_format: int, known: bytes | None) -> CanonicalForm | None:
+def canonical_form(
+    registry: ClassRegistry, operation: bytes, state_format: int, known: bytes | None
+) -> CanonicalForm | None:
     """Return the canonical form, or None if the operation has no types or cannot be read. For a repeat, *known* is the
     first call's `members`."""
     with suppress(msgspec.DecodeError, *_UNREADABLE):
         calls, forms = decode_calls(operation), []
         members = set() if known is None else set(unpack(f">{len(known) // 4}I", known))
         for call in calls[1:] if calls[:1] == [WITH_TYPES] else ():
-            stored, method = method_of(served, call, state_format)
+            stored, method = method_of(registry, call, state_format)
             given = codec.read_arguments(call.arguments, NO_CLASSES, is_strict=False)[0]
             encoder = _Arguments(
                 stored.scope, members, is_json=isinstance(method, JsonMethod), is_repeat=known is not None

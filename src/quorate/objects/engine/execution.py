@@ -30,6 +30,7 @@ from quorate.objects.declaration.enforcement import CallChecks, unchanged_fields
 from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.access import refuse_unless_open, why_not_deletable
 from quorate.objects.engine.arguments import read_arguments
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.inspection import (
     CLASSES,
     OF_NO_CLASS,
@@ -37,14 +38,13 @@ from quorate.objects.engine.inspection import (
     SCHEMAS,
     SHOW,
     describe_catalogue,
-    describe_served,
+    describe_classes,
     list_classes,
     show_object,
 )
 from quorate.objects.engine.json_calls import JsonMethod
 from quorate.objects.engine.outcomes import Caller
 from quorate.objects.engine.permissions import BuiltIn
-from quorate.objects.engine.served import Served
 from quorate.objects.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.rows import ChangedRows, Rows, next_number
 from quorate.objects.schema.migrations import ONLY_IN_METHODS
@@ -114,15 +114,15 @@ class _Used(msgspec.Struct):
     """Whether the object is new, was opened by a method, and has had no field assigned."""
 
 
-def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClass, Method]:
+def method_of(registry: ClassRegistry, call: Call, state_format: int) -> tuple[StoredClass, Method]:
     """Resolve a call to its class and method. Raises LookupError if either is unknown."""
     if "\0" in call.name:
         raise LookupError("the name of an object has a zero byte in it")
     if call.method in OF_NO_CLASS and state_format >= features.OBJECT_INSPECTION:
-        return served.classes[min(served.classes)], OF_NO_CLASS[call.method]  # any class will do
+        return registry.classes[min(registry.classes)], OF_NO_CLASS[call.method]  # any class will do
     if call.method == SCHEMAS.name and state_format >= features.JSON_CALLS:
-        return served.classes[min(served.classes)], SCHEMAS
-    stored = served.named(call.kind)
+        return registry.classes[min(registry.classes)], SCHEMAS
+    stored = registry.named(call.kind)
     if call.method == WAIT.name and has_queue(stored.info, state_format):
         return stored, WAIT
     method = stored.info.methods.get(call.method) or EVERY.get(call.method)
@@ -134,7 +134,7 @@ def method_of(served: Served, call: Call, state_format: int) -> tuple[StoredClas
             return stored, GIVE_BACK
         name, wanted = stored.info.name, call.method
         if state_format >= features.JSON_CALLS and (wanted := wanted.removesuffix(JSON_SUFFIX)) in stored.info.methods:
-            return stored, JsonMethod(stored.info.methods[wanted], served)
+            return stored, JsonMethod(stored.info.methods[wanted], registry)
         raise LookupError(f"{name} has no method {wanted} at the replicas: is their file an older one?")
     return stored, method
 
@@ -152,8 +152,8 @@ def _values_in(stored: StoredClass, row: bytes | None) -> dict[str, Any]:
 class Execution:
     """Runs the calls of one operation, whose changes go into *rows*. It is a `surroundings.Host`."""
 
-    def __init__(self, served: Served, service: Service, context: Context, rows: ChangedRows) -> None:
-        self._served, self._service, self._context, self._rows = served, service, context, rows
+    def __init__(self, registry: ClassRegistry, service: Service, context: Context, rows: ChangedRows) -> None:
+        self._registry, self._service, self._context, self._rows = registry, service, context, rows
         self._used: dict[bytes, _Used] = {}
         self._set_aside: dict[bytes, _Used] = {}
         self.hashes: dict[int, int] = {}
@@ -180,12 +180,12 @@ class Execution:
     @property
     def has_agreed_values(self) -> bool:
         """Whether clocks and `random` give the agreed values in the current call."""
-        return self._served.has_agreed_values and not hasattr(self._called, LOCAL_VALUES)
+        return self._registry.has_agreed_values and not hasattr(self._called, LOCAL_VALUES)
 
     def generator_of(self, package: str) -> Random | None:
         """Return the operation's generator for a package's calls of `random`, or None if that is `quorate.random()`.
         It leaves no trace in the state, as a tracer may draw at one replica only."""
-        if not self._served.has_separate_draws:
+        if not self._registry.has_separate_draws:
             return None
         if package not in self._generators:
             position = self._service.positions.position
@@ -194,7 +194,7 @@ class Execution:
 
     def is_library(self, package: str) -> bool:
         """Whether a top-level package has a generator of its own, and is not the user's."""
-        return self._served.has_separate_draws and package not in self._served.own_packages
+        return self._registry.has_separate_draws and package not in self._registry.own_packages
 
     @property
     def work(self) -> int:
@@ -205,26 +205,26 @@ class Execution:
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
         """Execute one call and return its encoded result."""
-        self._served.begin_call()
+        self._registry.begin_call()
         try:
             return self._call(call, has_types)
         finally:  # checks of arguments and migrations run the user's code too
-            self._served.class_values.refuse_changes()
+            self._registry.class_values.refuse_changes()
 
     def has_refused(self, call: object, error: Exception) -> bool:
         """Whether the error of a call is Quorate's rather than the method's, so that it uses up no idempotency key."""
         return self._context.state_format >= features.EQUAL_CALLS and (call is not self._begun or is_refusal(error))
 
     def _call(self, call: Call, has_types: bool) -> bytes:
-        stored, method = method_of(self._served, call, self._context.state_format)
+        stored, method = method_of(self._registry, call, self._context.state_format)
         self._called = stored.info.cls
         if method is CLASSES:
-            return codec.write(list_classes(self._served, self._rows, self._context))
+            return codec.write(list_classes(self._registry, self._rows, self._context))
         if method is SCHEMAS:
-            return codec.write(describe_served(self._served, self._context.state_format))
+            return codec.write(describe_classes(self._registry, self._context.state_format))
         if method is READ_CATALOGUE:
-            return describe_catalogue(self._served, self._context.state_format)
-        refuse_unless_open(self._served, stored, method, call, self._service.authority, self._context)
+            return describe_catalogue(self._registry, self._context.state_format)
+        refuse_unless_open(self._registry, stored, method, call, self._service.authority, self._context)
         self._tickets = {}
         arguments, result = stored.codecs_of(method) if has_types else NO_CODECS
         if (bound := arguments.read(call.arguments)) is UNHANDLED:
@@ -233,20 +233,20 @@ class Execution:
             self._tickets[stored.key_of(call.name)] = ticket
         write: Callable[[Any], bytes] = result.write_any if has_types else calls.encode
         if has_types and method is not SHOW:
-            write = self._served.without_lost_fields(write)
+            write = self._registry.without_lost_fields(write)
         if call.method in EVERY or method is SHOW:
             with CallChecks(stored.enforcement, {}):
                 return write(self._call_of_every_class(stored, call, bound, has_types))
         if stored.is_neutral and has_types:
-            write = self._served.write_for_any_client
+            write = self._registry.write_for_any_client
         with CallChecks(stored.enforcement, call.arguments if has_types and type(method) is not JsonMethod else bound):
             return as_one_call(self._run, stored, call.name, method, bound, write, call)
 
     def _refuse_unless_allowed(self, stored: StoredClass, name: str, operation: BuiltIn) -> None:
-        checks = self._served.checks_of(stored.info.cls, operation)
+        checks = self._registry.checks_of(stored.info.cls, operation)
         refusal = f"this client may not {operation} {stored.info.name} {name!r}"
         if not checks and operation == "delete":
-            why = why_not_deletable(self._served, stored.info, self._service.authority, self._context)
+            why = why_not_deletable(self._registry, stored.info, self._service.authority, self._context)
             if why is not None:
                 raise PermissionError(f"{refusal}: {why}")
         for check in checks:
@@ -273,15 +273,15 @@ class Execution:
     def fire(self, timer: Timer) -> None:
         """Run a timer's method, unless its object was deleted."""
         if timers.has_its_object(self._rows, timer):
-            self._served.begin_call()
+            self._registry.begin_call()
             try:
                 self._fire(timer)
             finally:
-                self._served.class_values.refuse_changes()
+                self._registry.class_values.refuse_changes()
 
     def _fire(self, timer: Timer) -> None:
         try:
-            stored = self._served.classes.get(timer.kind)
+            stored = self._registry.classes.get(timer.kind)
             if timers.is_suspended(self._rows, timer):
                 raise RuntimeError(
                     "its method was due in a batch that was skipped: it waits for the next `quorate upgrade`"
@@ -470,7 +470,7 @@ class Execution:
         own = self._use(stored, name).__dict__
         fields = {name: own[name] for name in stored.info.fields if name not in stored.info.containers}
         fields |= {name: own[name] for name in own if has_types and name in stored.info.unannotated}
-        hidden = [name for name in fields if self._served.hides(stored.info, name)]
+        hidden = [name for name in fields if self._registry.hides(stored.info, name)]
         fields = {name: value for name, value in fields.items() if name not in hidden}
         if not has_types:
             from quorate.legacy.format_2.classes import in_format_2
@@ -519,7 +519,7 @@ class Execution:
         """Load an object for `quorate.open_object`."""
         self._refuse_in_migration()
         self._service.objects_opened += 1
-        stored = self._served.of_class(cls)
+        stored = self._registry.of_class(cls)
         is_first_use = stored.key_of(name) not in self._used
         instance, used = self._use(stored, name), self._used[stored.key_of(name)]
         if is_first_use and used.is_new and not stored.info.varying:

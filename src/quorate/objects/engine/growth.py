@@ -10,8 +10,8 @@ from quorate.contract.headroom import NO_LIMIT
 from quorate.core.ports import Context
 from quorate.objects.coordination.lock_queues import WAIT, has_queue
 from quorate.objects.declaration.builtin_methods import DELETE, OF_SERVICE
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.execution import method_of
-from quorate.objects.engine.served import Served
 from quorate.objects.rows import GARBAGE, ChangedRows, Rows
 from quorate.objects.wire.calls import Call
 
@@ -28,12 +28,12 @@ _DISCARD_BYTES: Final = 128
 
 
 def refuse_growth(
-    served: Served, calls: Sequence[Call], before: Rows, after: ChangedRows, headroom: int, context: Context
+    registry: ClassRegistry, calls: Sequence[Call], before: Rows, after: ChangedRows, headroom: int, context: Context
 ) -> None:
     """Raise OSError if the calls' storage growth exceeds any call's allowance."""
     if not outgrows(before, after, 0 if context.is_disk_full else headroom):
         return
-    if outgrows(before, after, min(_allowance(served, call, before, headroom, context) for call in calls)):
+    if outgrows(before, after, min(_allowance(registry, call, before, headroom, context) for call in calls)):
         raise no_space()
 
 
@@ -58,10 +58,10 @@ def _size(key: bytes, row: object) -> int:
     return len(key) + (len(row) if isinstance(row, bytes) else 0)
 
 
-def _allowance(served: Served, call: Call, rows: Rows, headroom: int, context: Context) -> int:
+def _allowance(registry: ClassRegistry, call: Call, rows: Rows, headroom: int, context: Context) -> int:
     if call.method in OF_SERVICE or call.method == DELETE:
         return NO_LIMIT
-    stored, method = method_of(served, call, context.state_format)
+    stored, method = method_of(registry, call, context.state_format)
     if method.only_reads:  # it may have migrated the object
         return NO_LIMIT
     if stored.info.is_built_in and method.name in _ALWAYS_ALLOWED | _ALLOWED_DURING_ALARM:

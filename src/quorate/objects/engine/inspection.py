@@ -16,7 +16,7 @@ from quorate.objects.containers.base import Contents
 from quorate.objects.containers.names import Names
 from quorate.objects.declaration.classes import ClassInfo, reads
 from quorate.objects.declaration.methods import Method
-from quorate.objects.engine.served import Served
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.json.json_schema import Schemas, description_of
 from quorate.objects.json.query import when_omitted
 from quorate.objects.rows import Rows
@@ -45,7 +45,7 @@ class _Inspection:
 
     @reads
     def schemas(self) -> Any:
-        """Describe the methods in JSON Schema (`describe_served`)."""
+        """Describe the methods in JSON Schema (`describe_classes`)."""
 
     @reads
     def catalogue(self) -> Any:
@@ -63,14 +63,14 @@ SCHEMAS: Final = Method(_Inspection, "*schemas", _Inspection.schemas)
 SHOW: Final = Method(_Inspection, "*show", _Inspection.show)
 
 
-def list_classes(served: Served, rows: Rows, context: Context) -> list[dict[str, Any]]:
+def list_classes(registry: ClassRegistry, rows: Rows, context: Context) -> list[dict[str, Any]]:
     """Each class with its methods, and with the number of its objects if the client may list them."""
     found = []
-    for _, stored in sorted(served.classes.items()):
+    for _, stored in sorted(registry.classes.items()):
         info, may_list = stored.info, stored.key_of("").startswith(context.prefixes or b"")
         found.append(
             {
-                "name": info.name if served.is_the_only_one(stored) else info.full_name,
+                "name": info.name if registry.is_the_only_one(stored) else info.full_name,
                 "is_built_in": info.is_built_in,
                 "objects": len(Names(rows, stored.name)) if may_list else None,
                 # Later releases add methods to the built-in classes, and must give the same answer.
@@ -84,26 +84,26 @@ def _parameters_of(stored: StoredClass) -> dict[str, list[str]]:
     return {name: list(method.types) for name, method in sorted(stored.info.methods.items()) if name[0] != "_"}
 
 
-def describe_catalogue(served: Served, state_format: int) -> bytes:
+def describe_catalogue(registry: ClassRegistry, state_format: int) -> bytes:
     """Encode the catalogue for the plan of an upgrade. Its stored sketches also have the fields that records lost in
     earlier versions, which the plan would report again."""
-    catalogue = deepcopy(served.catalogue)
-    for stored in served.classes.values() if state_format >= features.EXACT_SKETCHES else ():
+    catalogue = deepcopy(registry.catalogue)
+    for stored in registry.classes.values() if state_format >= features.EXACT_SKETCHES else ():
         for name, declared in () if stored.info.is_built_in else stored.info.types.items():
             catalogue.classes[stored.name].annotations[name][-1].sketch = sketch_of(declared, stored.info.classes)
     return write_catalogue(catalogue)
 
 
-def describe_served(served: Served, state_format: int) -> dict[str, Any]:
+def describe_classes(registry: ClassRegistry, state_format: int) -> dict[str, Any]:
     """Describe the user's classes. The built-in ones are left out, because they differ between releases."""
-    own = [stored for _, stored in sorted(served.classes.items()) if not stored.info.is_built_in]
-    infos = {one.info.name if served.is_the_only_one(one) else one.info.full_name: one.info for one in own}
-    schemas: Schemas | Format5Schemas = Schemas(hides_excluded=served.hides_excluded)
+    own = [stored for _, stored in sorted(registry.classes.items()) if not stored.info.is_built_in]
+    infos = {one.info.name if registry.is_the_only_one(one) else one.info.full_name: one.info for one in own}
+    schemas: Schemas | Format5Schemas = Schemas(hides_excluded=registry.hides_excluded)
     if state_format < features.PLAIN_JSON:
         from quorate.legacy import json_schema
 
         schemas = json_schema.Format5Schemas()
-    return describe_methods(infos, schemas) | {"version": served.catalogue.version}
+    return describe_methods(infos, schemas) | {"version": registry.catalogue.version}
 
 
 def describe_methods(infos: dict[str, ClassInfo], schemas: Schemas | Format5Schemas) -> dict[str, Any]:

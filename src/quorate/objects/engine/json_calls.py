@@ -16,7 +16,7 @@ from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.declaration.methods import Method
-from quorate.objects.engine.served import Served
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.words import WORDS, bound_words
 from quorate.objects.json.from_json import PLACE, from_json
 from quorate.objects.json.pydantic_json import validate_json
@@ -44,9 +44,9 @@ _OF_VALIDATORS: Final = (AttributeError, LookupError, TypeError, ValueError)
 class JsonMethod(Method):
     """A method that takes and returns JSON. Its exceptions carry their `ORIGIN`: arguments, method or read-only."""
 
-    def __init__(self, method: Method, served: Served) -> None:
+    def __init__(self, method: Method, registry: ClassRegistry) -> None:
         vars(self).update(vars(method))
-        self._hides_excluded, self._without_lost_fields = served.hides_excluded, served.without_lost_fields
+        self._hides_excluded, self._without_lost_fields = registry.hides_excluded, registry.without_lost_fields
 
     def read_json(
         self, written: msgspec.Raw, scope: Scope, enforcement: Enforcement | None, *, is_strict: bool

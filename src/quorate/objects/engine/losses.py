@@ -15,7 +15,7 @@ from quorate.objects.containers.names import Names
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.inherited_migrations import objections_to
 from quorate.objects.declaration.methods import Method
-from quorate.objects.engine.served import Served
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.rows import Rows
 from quorate.objects.storage import timers
 from quorate.objects.storage.stored import StoredClass
@@ -31,7 +31,7 @@ _PLAIN: Final = frozenset({NoneType, bool, int, float, str, bytes})
 _KEEP_IT: Final = "keep that method as it is until they have run, if only to call a new one"
 
 
-def losses_of_upgrade(rows: Rows, before: Served, after: Served, state_format: int) -> Iterator[str]:
+def losses_of_upgrade(rows: Rows, before: ClassRegistry, after: ClassRegistry, state_format: int) -> Iterator[str]:
     """Yield a message for each loss of data that activating *after* would cause."""
     yield from _renamed_classes(rows, before, after)
     yield from _hidden_members(before, after)
@@ -46,13 +46,13 @@ def losses_of_upgrade(rows: Rows, before: Served, after: Served, state_format: i
     yield from _stranded_timers(rows, before, after)
 
 
-def _renamed_classes(rows: Rows, before: Served, after: Served) -> Iterator[str]:
+def _renamed_classes(rows: Rows, before: ClassRegistry, after: ClassRegistry) -> Iterator[str]:
     for name in (name for name in before.classes if name not in after.classes):
         if after.classes.keys() - before.classes.keys() and Names(rows, name).after(None, 1):
             yield f"{name} has objects, which do not move to a class of another name: keep it, or remove it by itself"
 
 
-def _classes_in_both(before: Served, after: Served) -> Iterator[tuple[Layout, Layout]]:
+def _classes_in_both(before: ClassRegistry, after: ClassRegistry) -> Iterator[tuple[Layout, Layout]]:
     """Yield (old layout, new layout) for each value class in both versions."""
     for stored in filter(lambda one: one.name in before.classes, after.classes.values()):
         for new in filter(None, map(layout_of, dict.fromkeys(stored.info.classes))):
@@ -60,7 +60,7 @@ def _classes_in_both(before: Served, after: Served) -> Iterator[tuple[Layout, La
                 yield old, new
 
 
-def _hidden_members(before: Served, after: Served) -> Iterator[str]:
+def _hidden_members(before: ClassRegistry, after: ClassRegistry) -> Iterator[str]:
     """Report former record fields whose name is now a method or a constant.
 
     Stored records keep removed fields. One that shadows a method fails on reading, unless a migration removes it.
@@ -76,7 +76,7 @@ def _hidden_members(before: Served, after: Served) -> Iterator[str]:
                 yield f"`{new.name}.{name}` was a field, and stored values would hide the constant: rename that"
 
 
-def _fields_behind_properties(before: Served, after: Served) -> Iterator[str]:
+def _fields_behind_properties(before: ClassRegistry, after: ClassRegistry) -> Iterator[str]:
     for stored in after.classes.values():
         if stored.name in before.classes and not _has_new_migration(stored, before):
             yield from hidden_by_properties(stored.name, before.classes[stored.name].info.fields, stored.info)
@@ -91,7 +91,7 @@ def hidden_by_properties(title: str, fields_before: Iterable[str], info: ClassIn
             yield f"`{title}.{name}` was a field, and its property would not show what is stored: {remedy}"
 
 
-def _migrations_of_bases(before: Served, after: Served) -> Iterator[str]:
+def _migrations_of_bases(before: ClassRegistry, after: ClassRegistry) -> Iterator[str]:
     chains = (chain for stored in before.classes.values() for chain in stored.info.chains.values())
     places = {link.place for chain in chains for link in chain}
     for stored in (one for one in after.classes.values() if one.name in before.classes):
@@ -102,12 +102,12 @@ def _migrations_of_bases(before: Served, after: Served) -> Iterator[str]:
             yield from objections_to(stored.info.cls, target, chain, run=run, old=old)
 
 
-def _has_new_migration(stored: StoredClass, before: Served) -> bool:
+def _has_new_migration(stored: StoredClass, before: ClassRegistry) -> bool:
     known = before.classes[stored.name].info.migrations.items() if stored.name in before.classes else ()
     return any(one not in known for one in stored.info.migrations.items())
 
 
-def _misread_without_types(before: Served, after: Served) -> Iterator[str]:
+def _misread_without_types(before: ClassRegistry, after: ClassRegistry) -> Iterator[str]:
     """Report changes that would misread rows of state format 2, which are untyped and decoded by the current
     annotations."""
     for old, new in _classes_in_both(before, after):
@@ -148,7 +148,7 @@ def _is_widened(old: Type, new: Type, inside: frozenset[type] = frozenset()) -> 
     return any(_is_widened(*pair, inside) for pair in pairs)
 
 
-def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]:
+def _stranded_timers(rows: Rows, before: ClassRegistry, after: ClassRegistry) -> Iterator[str]:
     methods, awaited, held = {}, timers.awaited(rows), NotingScope()
     has_untried = sum(awaited.values()) > _TIMERS_TRIED
     for (name, method, *parameters), count in awaited.items():

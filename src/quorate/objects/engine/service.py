@@ -32,6 +32,7 @@ from quorate.objects.declaration.builtin_methods import OF_SERVICE
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.engine import outcomes, ticks
 from quorate.objects.engine.active_version import TOKEN_FLOOR_KEY, VERSION_KEY, ActiveVersion
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.direct import Request, begin_request, is_exempt, plans_of
 from quorate.objects.engine.equal_calls import canonical_form
 from quorate.objects.engine.execution import ROW_WORK, Execution, method_of
@@ -39,7 +40,6 @@ from quorate.objects.engine.growth import no_space, outgrows, refuse_growth
 from quorate.objects.engine.naming import targets_of
 from quorate.objects.engine.output import OUTPUT
 from quorate.objects.engine.samples import sample_call
-from quorate.objects.engine.served import Served
 from quorate.objects.outdated import is_outdated
 from quorate.objects.proxy.idempotency import Keyed, read_keyed, with_key
 from quorate.objects.rows import ChangedRows
@@ -75,7 +75,7 @@ class ObjectsService(TableService):
     def __init__(self, infos: dict[str, ClassInfo], versions: Versions | None = None) -> None:
         self.active = ActiveVersion(self.table, infos, versions, self._learn_classes)
         self._read_methods: Container[tuple[str, str]] = ()
-        """The active classes' `Served.read_methods`, the fast path of `only_reads_in`."""
+        """The active classes' `ClassRegistry.read_methods`, the fast path of `only_reads_in`."""
         self.stored_checksums = array("I", [0])
         """Running checksum of all writes. A replay must reproduce it (DISK-7)."""
         self.reply_bytes_max = Settings().reply_bytes_max
@@ -177,21 +177,21 @@ class ObjectsService(TableService):
         self, operation: bytes, caller: outcomes.Caller, context: Context, known: bytes | None = None
     ) -> bytes:
         """Return the fingerprint that equal calls share, or nothing if only the same bytes count as a repeat."""
-        if context.state_format < features.EQUAL_CALLS or (served := self.active.prepare(context)) is None:
+        if context.state_format < features.EQUAL_CALLS or (registry := self.active.prepare(context)) is None:
             return b""
-        form = canonical_form(served, operation, context.state_format, known)
+        form = canonical_form(registry, operation, context.state_format, known)
         return b"" if form is None else caller.fingerprint_of(*form)
 
     def _execute(self, operation: bytes, context: Context) -> bytes:
-        served = self.active.prepare(context)
+        registry = self.active.prepare(context)
         try:
             calls = decode_calls(operation)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             return self._undecodable(error, context)
         rows, opened = ChangedRows(self.table), self.objects_opened
-        execution = None if served is None else Execution(served, self, context, rows)
+        execution = None if registry is None else Execution(registry, self, context, rows)
         has_types = execution is not None and calls[:1] == [WITH_TYPES]
-        is_free = served is not None and is_exempt(served, calls[has_types:], context.state_format)
+        is_free = registry is not None and is_exempt(registry, calls[has_types:], context.state_format)
         values: list[msgspec.Raw] = []
         before = surround(surroundings := Surroundings(context, self if execution is None else execution))
         try:
@@ -204,8 +204,8 @@ class ObjectsService(TableService):
                 else:
                     value = execution.call(call, has_types=has_types)
                 values.append(msgspec.Raw(value))
-            if served is not None and rows.changed:
-                self._refuse_growth(served, calls[has_types:], rows, context)
+            if registry is not None and rows.changed:
+                self._refuse_growth(registry, calls[has_types:], rows, context)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
             self._may_succeed_later |= execution is not None and execution.has_refused(surroundings.call, error)
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
@@ -217,7 +217,7 @@ class ObjectsService(TableService):
             if execution is not None and (not is_free or opened != self.objects_opened):
                 self.request_budget[0] -= execution.work
         answer = encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
-        if served is not None and not self.table.is_asked and not is_free and len(answer) > self.reply_bytes_max:
+        if registry is not None and not self.table.is_asked and not is_free and len(answer) > self.reply_bytes_max:
             self.raise_own_trouble(None)  # the protocol drops the answer, so the call must change nothing
         else:
             self.write(rows)
@@ -227,9 +227,9 @@ class ObjectsService(TableService):
         self._may_succeed_later |= context.state_format >= features.EQUAL_CALLS
         return encode_undecodable(error, context)
 
-    def _refuse_growth(self, served: Served, calls: list[Call], rows: ChangedRows, context: Context) -> None:
+    def _refuse_growth(self, registry: ClassRegistry, calls: list[Call], rows: ChangedRows, context: Context) -> None:
         try:
-            refuse_growth(served, calls, self.table, rows, self.disk_headroom[0], context)
+            refuse_growth(registry, calls, self.table, rows, self.disk_headroom[0], context)
         except OSError:
             self._may_succeed_later = True
             raise
@@ -254,8 +254,8 @@ class ObjectsService(TableService):
         Unless the replicas can drop calls, a MemoryError in a query is not re-raised: that answer is not stored, a
         client accepts it only from a quorum, and ordering the operation would stop all those replicas (GUARD-2).
         """
-        if (served := self.active.served) is not None and served.trouble is not None:
-            error, served.trouble = served.trouble, None
+        if (registry := self.active.registry) is not None and registry.trouble is not None:
+            error, registry.trouble = registry.trouble, None
         is_answer = self.table.is_asked and not self.can_drop_calls
         if isinstance(error, NotReady) or (isinstance(error, MemoryError) and not is_answer):
             raise error
@@ -264,10 +264,10 @@ class ObjectsService(TableService):
 
     def _begin_direct_calls(self, context: Context) -> Request | None:
         self.writes += not self.table.is_asked
-        served = self.active.served
-        if served is None or self.active.confirmed_format != context.state_format or context.is_disk_full:
+        registry = self.active.registry
+        if registry is None or self.active.confirmed_format != context.state_format or context.is_disk_full:
             return None
-        return begin_request(served, context, self)
+        return begin_request(registry, context, self)
 
     def _raised_directly(self, error: Exception, context: Context) -> bytes | None:
         """Encode an exception raised on the native fast path. Return None to rerun the call in `Execution` if the
@@ -302,10 +302,10 @@ class ObjectsService(TableService):
         """GUARD-4: postpone the timers of a skipped tick."""
         ticks.skip_tick(self, context)
 
-    def fire(self, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
+    def fire(self, registry: ClassRegistry, number: int, timer: timers.Timer, context: Context) -> None:
         """Run the call of a timer, atomically."""
         rows = ChangedRows(self.table)
-        execution = Execution(served, self, context, rows)
+        execution = Execution(registry, self, context, rows)
         before = surround(surroundings := Surroundings(context, execution, call=timer))
         try:
             execution.fire(timer)
@@ -316,7 +316,7 @@ class ObjectsService(TableService):
             OUTPUT.write_traceback(surroundings, error)
             self.on_timer_failure(f"{timer.kind}.{timer.method} of {timer.name!r}", error)
         else:
-            if outgrows(self.table, rows, self.disk_headroom[0]) and not served.classes[timer.kind].info.is_built_in:
+            if outgrows(self.table, rows, self.disk_headroom[0]) and not registry.classes[timer.kind].info.is_built_in:
                 ticks.put_off(self, number, timer, context)
             else:
                 self.write(rows)
@@ -358,12 +358,12 @@ class ObjectsService(TableService):
         if self.version_in_force is not None:
             self.load_version()
 
-    def _learn_classes(self, served: Served | None, state_format: int) -> None:
+    def _learn_classes(self, registry: ClassRegistry | None, state_format: int) -> None:
         """Only classes that are confirmed as active may be called on the fast paths."""
-        self.writes += served is None  # a rollback, a state transfer or an upgrade
-        self._read_methods = () if served is None else served.read_methods
+        self.writes += registry is None  # a rollback, a state transfer or an upgrade
+        self._read_methods = () if registry is None else registry.read_methods
         if self._native is not None:
-            self._native.learn({} if served is None else plans_of(served, state_format))
+            self._native.learn({} if registry is None else plans_of(registry, state_format))
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """Answer a read-only operation, or return None if it must be ordered."""
@@ -390,9 +390,9 @@ class ObjectsService(TableService):
             if state_format < features.TYPED_CLASSES:
                 find: Any = self._method_in_format_2
             else:
-                known = self.active.served if self.active.confirmed_format >= features.TYPED_CLASSES else None
-                served = known or self.active.serve(ChangedRows(self.table), state_format)
-                find = partial(method_of, served, state_format=state_format)
+                known = self.active.registry if self.active.confirmed_format >= features.TYPED_CLASSES else None
+                registry = known or self.active.serve(ChangedRows(self.table), state_format)
+                find = partial(method_of, registry, state_format=state_format)
                 calls = calls[calls[:1] == [WITH_TYPES] :]
             return all((OF_SERVICE.get(call.method) or find(call)[1]).only_reads for call in calls)
         except (msgspec.DecodeError, LookupError, TypeError, UnicodeDecodeError, RecursionError):

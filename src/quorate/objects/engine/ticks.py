@@ -9,9 +9,9 @@ from quorate.contract.call_log import TIMER
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
 from quorate.objects.engine import outcomes
+from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.execution import Execution
 from quorate.objects.engine.growth import outgrows
-from quorate.objects.engine.served import Served
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.storage import indexing, timers
 from quorate.objects.surroundings import Surroundings, surround
@@ -35,18 +35,18 @@ def next_deadline(table: Table[Any]) -> int | None:
 
 def tick(service: ObjectsService, context: Context) -> None:
     """Collect some garbage and fire some due timers. Each timer call is atomic."""
-    served = service.active.prepare(context)
-    assert served is not None, "older formats have no deadlines"
+    registry = service.active.prepare(context)
+    assert registry is not None, "older formats have no deadlines"
     rows = ChangedRows(service.table)
     sweep(rows, _SWEPT_A_TICK)
     timers.sweep(rows)
     outcomes.expire(rows, context.time, _SWEPT_A_TICK)
     service.write(rows)
     if indexing.QUEUE in service.table:
-        call_nested(_index_some, service, served, context)
+        call_nested(_index_some, service, registry, context)
     for index, (number, timer) in enumerate(timers.take_all_due(service.table, context.time, service.write)):
         if context.state_format >= features.TIMER_POSITIONS and not service.positions.begin_timer(index, timer.client):
-            _suspend(service, served, number, timer, context)
+            _suspend(service, registry, number, timer, context)
             continue
         if context.state_format >= features.SHARED_LIMIT and service.positions.postpones_timer(context):
             timers.insert(rows := ChangedRows(service.table), context.time + 1 + index, number, timer)  # in their order
@@ -54,14 +54,14 @@ def tick(service: ObjectsService, context: Context) -> None:
             continue
         if service.table.call_log is not None:
             service.table.call_log.add(TIMER, b"", encode_plain((timer.kind, timer.name, timer.method)))
-        call_nested(service.fire, served, number, timer, context._replace(client=timer.client))
+        call_nested(service.fire, registry, number, timer, context._replace(client=timer.client))
 
 
-def _index_some(service: ObjectsService, served: Served, context: Context) -> None:
+def _index_some(service: ObjectsService, registry: ClassRegistry, context: Context) -> None:
     rows = ChangedRows(service.table)
-    before = surround(Surroundings(context, Execution(served, service, context, rows)))
+    before = surround(Surroundings(context, Execution(registry, service, context, rows)))
     try:
-        indexing.advance(served.classes, rows)
+        indexing.advance(registry.classes, rows)
     finally:
         surround(before)
     if context.is_disk_full or outgrows(service.table, rows, service.disk_headroom[0]):
@@ -71,15 +71,17 @@ def _index_some(service: ObjectsService, served: Served, context: Context) -> No
 
 def skip_tick(service: ObjectsService, context: Context) -> None:
     """GUARD-4: postpone the timers of a skipped tick, as any of them may crash replicas."""
-    served = service.active.prepare(context)
-    assert served is not None, "older formats have no deadlines"
+    registry = service.active.prepare(context)
+    assert registry is not None, "older formats have no deadlines"
     for number, timer in timers.take_all_due(service.table, context.time, service.write):
-        _suspend(service, served, number, timer, context)
+        _suspend(service, registry, number, timer, context)
 
 
-def _suspend(service: ObjectsService, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
+def _suspend(
+    service: ObjectsService, registry: ClassRegistry, number: int, timer: timers.Timer, context: Context
+) -> None:
     """Postpone a timer. For a user's method, suspend all its timers until a new version, as many may be due."""
-    stored, rows = served.classes.get(timer.kind), ChangedRows(service.table)
+    stored, rows = registry.classes.get(timer.kind), ChangedRows(service.table)
     if stored is not None and not stored.info.is_built_in:
         timers.suspend(rows, timer)
     service.write(rows)

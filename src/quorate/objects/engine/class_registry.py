@@ -36,7 +36,7 @@ def _packages_of(infos: Mapping[str, ClassInfo]) -> frozenset[str]:
     return frozenset(name.replace("/", ".").partition(".")[0] for name in ("quorate", *names))
 
 
-class Served:
+class ClassRegistry:
     """The classes of the active version. `use(version)` switches to a version's modules and returns its classes."""
 
     def __init__(self, infos: _ClassInfos, catalogue: Catalogue, use: _Use, *, guards_deletion: bool = False) -> None:
