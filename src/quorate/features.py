@@ -107,7 +107,7 @@ EQUAL_CALLS: Final = 6  # an idempotency key covers equal arguments, and only a 
 ONCE_LIMIT_BY_OWNER: Final = 6  # with `multi_party`, an organisation's clients share one limit for their outcomes
 MIXED_RANGES: Final = 6  # a range of a SortedMap skips the keys that cannot be compared with its bounds
 SUBCLASS_RULES: Final = 6  # with `multi_party`, no built-in call gets around an override in a ready-made class
-EXACT_SKETCHES: Final = 6  # `*catalogue` describes records without the fields that they have lost
+EXACT_TYPE_SCHEMAS: Final = 6  # `*catalogue` describes records without the fields that they have lost
 DROPPED_FIELDS: Final = 6  # in new versions of classes, results leave out the fields that a record has lost
 
 # Format 6: Redis

@@ -24,7 +24,7 @@ from quorate.objects.validation.constraints import Check
 from quorate.objects.validation.judged import running
 from quorate.objects.values import codec
 from quorate.objects.values.floats import warn_of_floats
-from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, classes_of, type_of
+from quorate.objects.values.hints import ANY, Strictly, Type, TypeMismatch, check_classes, classes_of, type_of
 from quorate.objects.values.scopes import OpenScope, Scope
 from quorate.objects.values.typed import NO_CODEC, UNHANDLED, TypedCodec
 
@@ -61,7 +61,8 @@ class Contents:
     own_stamp: int | None = None
     """The id of the values' annotation (`objects.schema.conversions`), or None to use its checksum."""
     convert: Callable[[bytes, int], tuple[Any, str]] | None = None
-    """Decodes and converts a value stored under an older annotation. Returns (value, error text), or raises Misfit."""
+    """Decodes and converts a value stored under an older annotation. Returns (value, error text), or raises
+    TypeMismatch."""
     typed: TypedCodec = NO_CODEC
     """The fast compiled codec, which is tried first. `read` and `write` use the general one, which can run user
     code.
@@ -98,11 +99,11 @@ class Contents:
             self.value.check(value)
             if problem and self.is_strict:
                 check_classes(value, self.scope)
-        except Misfit as misfit:
+        except TypeMismatch as mismatch:
             field = self.title.rpartition(".")[2]
             raise TypeError(
-                f"an entry was stored by an older version: {misfit.at(self.title + '[...]')}; give the class a static "
-                f"method `def upgrade_{field}(old)` that returns the new value"
+                f"an entry was stored by an older version: {mismatch.at(self.title + '[...]')}; give the class a "
+                f"static method `def upgrade_{field}(old)` that returns the new value"
             ) from None
         return value
 
@@ -135,8 +136,8 @@ class Contents:
                     value = self.value.adapt(value, strictly=Strictly.unless(self.is_lenient))
             written = codec.write(value, self.scope, owners, self.title)
             self.value.check(value)
-        except Misfit as misfit:
-            raise TypeError(f"this field holds something else: {misfit.at(self.title + '[...]')}") from None
+        except TypeMismatch as mismatch:
+            raise TypeError(f"this field holds something else: {mismatch.at(self.title + '[...]')}") from None
         except TypeError as error:
             raise TypeError(f"an entry of {self.title} cannot be stored: {error}") from None
         if owners is not None:

@@ -31,7 +31,7 @@ from quorate.objects.containers.base import NEW, UNWRITTEN, Container
 from quorate.objects.rows import ALIAS, Entry, Rows, discard, encode, new_prefix, read_entry
 from quorate.objects.values import codec
 from quorate.objects.values.forms import EVERY_SECOND, Form, add_form, paired, pairs_in_a_row
-from quorate.objects.values.hints import VARIABLE, Misfit
+from quorate.objects.values.hints import VARIABLE, TypeMismatch
 from quorate.objects.values.instances import StandIn, member_name, parts_of
 from quorate.objects.values.keys import OWN_PLACE, changed_classes, lookalikes, marks_of, place_of
 from quorate.objects.wire import calls
@@ -263,8 +263,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         contents, head = self._contents, replace(self._head())
         try:
             contents.key.check(key)
-        except Misfit as misfit:
-            raise TypeError(f"this field has other keys: {misfit.at(contents.title)}") from None
+        except TypeMismatch as mismatch:
+            raise TypeError(f"this field has other keys: {mismatch.at(contents.title)}") from None
         written = b"" if type(key) in OWN_PLACE else codec.write(key, contents.scope)
         is_copy = contents.key is VARIABLE or contents.is_lenient or not self.is_attached
         if written and not is_copy and codec.may_change(key):

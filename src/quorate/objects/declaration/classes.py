@@ -57,7 +57,7 @@ from quorate.objects.determinism.outline import module_in
 from quorate.objects.surroundings import has_feature, hash_of, needs_surroundings, pretend
 from quorate.objects.values import codec
 from quorate.objects.values.descriptors import shows
-from quorate.objects.values.hints import Given, Misfit, Type, are_simple, classes_of, record_of, type_of
+from quorate.objects.values.hints import Given, Type, TypeMismatch, are_simple, classes_of, record_of, type_of
 from quorate.objects.values.instances import is_written_out, layout_of, module_of
 from quorate.objects.values.order import SORTABLE, SORTABLE_TEXT
 from quorate.objects.values.records import annotations_of, class_variables_of, maker_of, namespace_of
@@ -433,7 +433,7 @@ class ClassInfo:
                     raise TypeError("it differs each time; use `quorate.now()` or `quorate.random()` in its factory")
                 self.types[name].check(self.types[name].adapt(value))
             except TypeError as error:
-                text = error.at(f"{self.cls.__name__}.{name}") if isinstance(error, Misfit) else error
+                text = error.at(f"{self.cls.__name__}.{name}") if isinstance(error, TypeMismatch) else error
                 raise TypeError(f"the default of {self.cls.__name__}.{name} cannot be stored: {text}") from None
         _ = self.varying
 

@@ -16,7 +16,7 @@ from quorate.contract.nesting import call_nested
 from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import with_default
-from quorate.objects.values.hints import ANY, Given, Misfit, Strictly, Type, type_of
+from quorate.objects.values.hints import ANY, Given, Strictly, Type, TypeMismatch, type_of
 from quorate.objects.values.records import as_declared
 from quorate.objects.values.scopes import Scope
 
@@ -102,8 +102,8 @@ class Method:
             if type(value) not in declared.exact and not (value is None and self.defaults.get(name, ...) is None):
                 try:
                     declared.check(value)
-                except Misfit as misfit:
-                    raise TypeError(f"{self.title}: {misfit.at(name)}") from None
+                except TypeMismatch as mismatch:
+                    raise TypeError(f"{self.title}: {mismatch.at(name)}") from None
         if len(bound) < len(self.types):
             for name in (name for name in self.types if name not in bound and name not in self.defaults):
                 raise TypeError(f"{self.title}: Missing required argument {name!r}")
@@ -183,8 +183,8 @@ class Method:
         try:
             if is_ready_made and self._is_generic:  # other results are unchecked, as in Python
                 self.returns.check(result)
-        except Misfit as misfit:
-            raise TypeError(f"{misfit.at(self.title + '()')}: open the object with the types that it holds") from None
+        except TypeMismatch as mismatch:
+            raise TypeError(f"{mismatch.at(self.title + '()')}: open the object with the types that it holds") from None
         if unfit:  # `==` and `isinstance` would miss its stand-in
             raise TypeError(f"the call was executed, but its `{unfit}` does not fit the class here: use its version")
         return result

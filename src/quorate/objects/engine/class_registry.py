@@ -186,7 +186,7 @@ class ClassRegistry:
         former = []
         histories = self.catalogue.classes.values() if self.catalogue.version_format >= features.DROPPED_FIELDS else ()
         for one in (one for history in histories for each in history.annotations.values() for one in each):
-            for title, fields in one.sketch.records.items():
+            for title, fields in one.schema.records.items():
                 module, _, name = title.rpartition(":")
                 if (layout := self.scope.find(name, module)) is not None:
                     former.append((layout, fields))

@@ -21,7 +21,7 @@ from quorate.objects.json.json_schema import Schemas, description_of
 from quorate.objects.json.query import when_omitted
 from quorate.objects.rows import Rows
 from quorate.objects.schema.migrations import write_catalogue
-from quorate.objects.schema.sketches import sketch_of
+from quorate.objects.schema.type_schemas import type_schema_of
 from quorate.objects.storage import timers
 from quorate.objects.storage.stored import StoredClass
 from quorate.objects.values import codec
@@ -85,12 +85,12 @@ def _parameters_of(stored: StoredClass) -> dict[str, list[str]]:
 
 
 def describe_catalogue(registry: ClassRegistry, state_format: int) -> bytes:
-    """Encode the catalogue for the plan of an upgrade. Its stored sketches also have the fields that records lost in
+    """Encode the catalogue for the plan of an upgrade. Its stored schemas also have the fields that records lost in
     earlier versions, which the plan would report again."""
     catalogue = deepcopy(registry.catalogue)
-    for stored in registry.classes.values() if state_format >= features.EXACT_SKETCHES else ():
+    for stored in registry.classes.values() if state_format >= features.EXACT_TYPE_SCHEMAS else ():
         for name, declared in () if stored.info.is_built_in else stored.info.types.items():
-            catalogue.classes[stored.name].annotations[name][-1].sketch = sketch_of(declared, stored.info.classes)
+            catalogue.classes[stored.name].annotations[name][-1].schema = type_schema_of(declared, stored.info.classes)
     return write_catalogue(catalogue)
 
 

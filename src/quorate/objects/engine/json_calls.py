@@ -25,7 +25,7 @@ from quorate.objects.surroundings import has_feature
 from quorate.objects.validation.validators import Validator
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
-from quorate.objects.values.hints import Misfit, type_of
+from quorate.objects.values.hints import TypeMismatch, type_of
 from quorate.objects.values.scopes import CollectingScope, Scope
 from quorate.objects.values.validation_errors import is_validation_error, list_errors
 from quorate.objects.wire.calls import WITH_TYPES, Call, RaisedWithFrames, encode_plain
@@ -75,8 +75,8 @@ class JsonMethod(Method):
             encoded = codec.write_arguments(bound, scope)
             return dict(codec.read_arguments(encoded, scope, is_strict=is_strict, validates=enforcement is None)[0])
         except Exception as error:  # noqa: BLE001 - it is raised again
-            refusal = TypeError(f"{self.title}: {error.at('')}") if isinstance(error, Misfit) else error
-            if isinstance(error, Misfit) and has_feature(features.PLAIN_JSON):
+            refusal = TypeError(f"{self.title}: {error.at('')}") if isinstance(error, TypeMismatch) else error
+            if isinstance(error, TypeMismatch) and has_feature(features.PLAIN_JSON):
                 vars(refusal)[PLACE] = error.args[1], error.args[0]
             self._mark(refusal, origin)
             raise refusal from None
@@ -111,15 +111,15 @@ class JsonMethod(Method):
         refusals = _OF_VALIDATORS if has_feature(features.WORD_ERRORS) else ()
         try:
             return convert(name, value)
-        except Misfit:
+        except TypeMismatch:
             if self.types[name].hint is not Any:
-                with suppress(Misfit, *refusals):
+                with suppress(TypeMismatch, *refusals):
                     return convert(name, text)
             raise
         except ValueError:  # pydantic takes no number for text
             if type(value) in (dict, list) or not has_feature(features.DECLARED_CHECKS):
                 raise
-            with suppress(Misfit, ValueError, *refusals):
+            with suppress(TypeMismatch, ValueError, *refusals):
                 return convert(name, text)
             raise
 

@@ -110,7 +110,7 @@ class _Comparison:
         self._running = [one for one in after.migrations[before.level : after.level] if not one.is_abandoned]
         self._withdrawn = before.migrations[after.level : before.level]
         self._records: dict[str, list[RecordChange]] = {
-            name: list(record_changes(info, name, before.annotations[name][-1].sketch, renamed))
+            name: list(record_changes(info, name, before.annotations[name][-1].schema, renamed))
             for name, stamp in self._new.items()
             if self._old.get(name, stamp) != stamp
         }
@@ -158,8 +158,8 @@ class _Comparison:
         for name, changes in self._records.items():
             if not (self._is_migrated(target := self._target_of(name)) or self._is_migrated("")):
                 problem = f"the stored values of {self._title}.{name} could not be read"
-                for misfit in (misfit for one in changes for misfit in one.misfits()):
-                    yield f"{problem}, as {misfit}, or write the migration `{name_of_migration(target)}`"
+                for mismatch in (mismatch for one in changes for mismatch in one.mismatches()):
+                    yield f"{problem}, as {mismatch}, or write the migration `{name_of_migration(target)}`"
 
     def _target_of(self, field: str) -> str:
         return field if field in self._info.containers else ""

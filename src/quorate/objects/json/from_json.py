@@ -34,11 +34,11 @@ from quorate.objects.values.hints import (
     Constrained,
     Dictionary,
     Either,
-    Misfit,
     Record,
     Row,
     Scalar,
     Type,
+    TypeMismatch,
 )
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.records import allows_extras, field_aliases, input_names, is_model, is_pydantic_dataclass
@@ -77,7 +77,8 @@ _JSON_NAMES: Final = {str: "a string", list: "an array", dict: "an object", bool
 
 
 def from_json(declared: Type, value: Any, path: str) -> Any:
-    """Convert parsed JSON, whose fractions are `Decimal`. Raises Misfit, or what a record's constructor raises."""
+    """Convert parsed JSON, whose fractions are `Decimal`. Raises TypeMismatch, or what a record's constructor
+    raises."""
     return Reader().convert(declared, value, path)
 
 
@@ -115,7 +116,7 @@ class Reader:
                 return self._union(declared, value, path)
             case Constrained():
                 if not declared.fits(converted := self.convert(declared.parts[0], value, path)):
-                    raise Misfit(f"Expected `{declared.name}` within the limits of its annotation", path)
+                    raise TypeMismatch(f"Expected `{declared.name}` within the limits of its annotation", path)
                 return converted
             case Choice():
                 return _choose(
@@ -136,7 +137,9 @@ class Reader:
             return value
         printed = Decimal(repr(float(value)))
         if printed != value or printed.compare_total_mag(value) > 0:  # the latter: trailing zeros were dropped
-            raise Misfit(f'No type is declared, and a float would make {printed} of it: send that, or "{value}"', path)
+            raise TypeMismatch(
+                f'No type is declared, and a float would make {printed} of it: send that, or "{value}"', path
+            )
         return float(value)
 
     def _union(self, declared: Either, value: Any, path: str) -> Any:
@@ -144,22 +147,22 @@ class Reader:
         options = [one for one in declared.parts if value is None or one.name != "None"]
         options.sort(key=lambda one: alternatives(one)[0].hint is not type(value))
         named = [one for one in options if isinstance(one, Record) and has_tag(one, value)]
-        records, misfits = {}, []
+        records, mismatches = {}, []
         for option in named or options:
             try:
                 if isinstance(option, Record):
                     records[option] = self.convert(option, value, path)
                 elif not records:
                     return self.convert(option, value, path)
-            except Misfit as misfit:
-                misfits.append(misfit)
+            except TypeMismatch as mismatch:
+                mismatches.append(mismatch)
         if len(records) > 1:
             tags = " or ".join('"{}": "{}"'.format(*tag_of(one)) for one in records)
-            raise Misfit(f"Several classes fit: add {tags}", path)
+            raise TypeMismatch(f"Several classes fit: add {tags}", path)
         if records:
             return records.popitem()[1]
-        deepest = max(misfits, key=lambda one: len(one.args[1]))
-        raise deepest if len(misfits) == 1 or deepest.args[1] != path else _unexpected(declared, value, path)
+        deepest = max(mismatches, key=lambda one: len(one.args[1]))
+        raise deepest if len(mismatches) == 1 or deepest.args[1] != path else _unexpected(declared, value, path)
 
     def _collection(self, declared: Collection, value: Any, path: str) -> Any:
         cls: Any = declared.cls
@@ -171,7 +174,7 @@ class Reader:
             each = Row(tuple, tuple, declared.parts) if isinstance(declared, Dictionary) else declared.parts[0]
             types = declared.parts if isinstance(declared, Row) else (each,) * len(value)
             if len(types) != len(value):
-                raise Misfit(f"Expected {len(types)} items, got {len(value)}", path)
+                raise TypeMismatch(f"Expected {len(types)} items, got {len(value)}", path)
             items = [self.convert(types[index], item, f"{path}[{index}]") for index, item in enumerate(value)]
         else:
             raise _unexpected(declared, value, path)
@@ -182,7 +185,7 @@ class Reader:
                 )
             return cls(items) if cls.__module__ != abc.__name__ else set(items) if issubclass(cls, abc.Set) else items
         except TypeError:
-            raise Misfit(f"An item cannot be a key of `{declared.name}`", path) from None
+            raise TypeMismatch(f"An item cannot be a key of `{declared.name}`", path) from None
 
     def _record(self, record: Record, value: Any, path: str) -> Any:
         is_tagged, types = has_tag(record, value), record.fields
@@ -199,12 +202,12 @@ class Reader:
             if name is None or (is_tagged and given == tag_of(record)[0]):
                 continue
             if name in fields and is_plain:
-                raise Misfit(f"The field {name} is given twice", f"{path}.{given}")
+                raise TypeMismatch(f"The field {name} is given twice", f"{path}.{given}")
             if name not in types and not allows_extras(record.cls):
-                raise Misfit(f"{record.name} has only these fields: {', '.join(types)}", f"{path}.{given}")
+                raise TypeMismatch(f"{record.name} has only these fields: {', '.join(types)}", f"{path}.{given}")
             fields[name] = self._field(record, name, item, f"{path}.{given}")
         for name in (name for name in required_fields(record) if name not in fields):
-            raise Misfit(f"Missing required field of {record.name}", f"{path}.{name}")
+            raise TypeMismatch(f"Missing required field of {record.name}", f"{path}.{name}")
         try:
             return _construct(record, fields)
         except Exception as error:
@@ -226,7 +229,7 @@ def _aliases(record: Record) -> abc.Mapping[str, str | None]:
 def members_of(value: dict[Any, Any], path: str) -> abc.ItemsView[str, Any]:
     """The members of a JSON object."""
     if not all(type(name) is str for name in value):  # another key's text may differ between replicas
-        raise Misfit("Expected JSON", path)
+        raise TypeMismatch("Expected JSON", path)
     return value.items()
 
 
@@ -291,7 +294,7 @@ def _scalar(declared: Scalar, value: Any, path: str) -> Any:
         try:
             return parse(value)
         except (ValueError, re.error, OverflowError, RecursionError):
-            raise Misfit(f"Expected a valid `{declared.name}`", path) from None
+            raise TypeMismatch(f"Expected a valid `{declared.name}`", path) from None
     form, kind = TEXT_FORMS.get(cls), type(value)
     with suppress(ValueError, TypeError, ArithmeticError, msgspec.ValidationError):
         if kind is str and form is not None and re.fullmatch(form.pattern, value):
@@ -303,7 +306,7 @@ def _scalar(declared: Scalar, value: Any, path: str) -> Any:
         if cls in (bytes, bytearray) and (kind is str or (kind is dict and list(value) == ["base64"])):
             return cls(value.encode() if kind is str else b64decode(value["base64"], validate=True))
     if form is not None:
-        raise Misfit(f"Expected a valid `{declared.name}`, such as {form.example}", path)
+        raise TypeMismatch(f"Expected a valid `{declared.name}`, such as {form.example}", path)
     raise _unexpected(declared, value, path)
 
 
@@ -332,8 +335,8 @@ def _choose(options: list[tuple[Any, Any]], names: str, value: Any, path: str) -
     for spelling, option in options:
         if type(spelling) is type(value) and spelling == value:
             return option
-    raise Misfit(f"Expected one of {names}", path)
+    raise TypeMismatch(f"Expected one of {names}", path)
 
 
-def _unexpected(declared: Type, value: Any, path: str) -> Misfit:
-    return Misfit(f"Expected `{declared.name}`, got {_JSON_NAMES.get(type(value), 'a number')}", path)
+def _unexpected(declared: Type, value: Any, path: str) -> TypeMismatch:
+    return TypeMismatch(f"Expected `{declared.name}`, got {_JSON_NAMES.get(type(value), 'a number')}", path)

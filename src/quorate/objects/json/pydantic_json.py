@@ -33,10 +33,10 @@ from quorate.objects.values.hints import (
     Constrained,
     Dictionary,
     Either,
-    Misfit,
     Record,
     Scalar,
     Type,
+    TypeMismatch,
 )
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.records import is_root_model
@@ -52,7 +52,8 @@ def json_validator(hint: Any, title: str) -> Validator | None:
 
 
 def validate_json(validator: Validator | None, declared: Type, value: Any, path: str) -> Any:
-    """Convert parsed JSON, whose fractions are `Decimal`. Raises Misfit, or what pydantic and its validators raise."""
+    """Convert parsed JSON, whose fractions are `Decimal`. Raises TypeMismatch, or what pydantic and its validators
+    raise."""
     return _Respeller().validate(validator, declared, value, path)
 
 
@@ -155,7 +156,7 @@ class _Respeller(Reader):
         if type(value) is Decimal and not value.is_snan():
             return float(value)
         if value is not None and type(value) not in (str, int, float, bool):
-            raise Misfit("Expected JSON", path)
+            raise TypeMismatch("Expected JSON", path)
         return value
 
     def _items(self, declared: Type, value: list[Any], path: str) -> list[Any]:
@@ -167,7 +168,7 @@ class _Respeller(Reader):
         if declared.hint is Decimal and type(value) is Decimal:
             return str(value)  # with all its digits
         if isinstance(declared, Choice) or (isinstance(declared, Scalar) and _has_own_spelling(declared.hint, value)):
-            with suppress(Misfit):
+            with suppress(TypeMismatch):
                 made = self.validate(None, declared, value, path)
                 is_plain_member = isinstance(made, Enum) and type(made.value) in (str, int) and type(declared) is Scalar
                 return made.value if is_plain_member else made
@@ -180,20 +181,20 @@ class _Respeller(Reader):
             return self.validate(_of_record(tagged), tagged, value, path)
         collections = [one for one in options if isinstance(one, Collection) and _takes(one, value)]
         collections.sort(key=lambda one: isinstance(one, Dictionary))
-        fitting, misfits = {}, []
+        fitting, mismatches = {}, []
         for option in (*records, *collections):
             try:
                 fitting[option] = self.convert(option, value, path)
-            except Misfit as misfit:
-                misfits.append(misfit)
+            except TypeMismatch as mismatch:
+                mismatches.append(mismatch)
         records = [one for one in records if one in fitting]
         if len(records) > 1 and len(records := [one for one in records if self._accepts(one, value, path)]) > 1:
             tags = " or ".join('"{}": "{}"'.format(*tag_of(one)) for one in records)
-            raise Misfit(f"Several classes fit: add {tags}", path)
+            raise TypeMismatch(f"Several classes fit: add {tags}", path)
         if fitting:
             return fitting[(*records, *fitting)[0]]
-        if misfits and not any(one.hint is Any for one in options):
-            raise max(misfits, key=lambda one: len(one.args[1]))
+        if mismatches and not any(one.hint is Any for one in options):
+            raise max(mismatches, key=lambda one: len(one.args[1]))
         hints = [one.hint for one in options]
         if type(value) is Decimal and Decimal in hints and str in hints:  # its digits would stay text
             return value
@@ -202,7 +203,7 @@ class _Respeller(Reader):
         return next((one for one in spellings if one is not None), self._plain(value, path))
 
     def _accepts(self, record: Record, value: Any, path: str) -> bool:
-        with suppress(Misfit, ValueError):
+        with suppress(TypeMismatch, ValueError):
             self.validate(_of_record(record), record, value, path)
             return True
         return False
@@ -243,14 +244,14 @@ class _Respeller(Reader):
                 self._by_name = self._by_name or members.keys[name] is None or None
                 key = members.keys[name] or name
             elif key not in members.own and not members.allows_extras:
-                raise Misfit(f"{record.name} has only these fields: {', '.join(record.fields)}", at)
+                raise TypeMismatch(f"{record.name} has only these fields: {', '.join(record.fields)}", at)
             if name is not None and name in seen:
-                raise Misfit(f"The field {name} is given twice", at)
+                raise TypeMismatch(f"The field {name} is given twice", at)
             seen.add(name)
             respelled[key] = self.convert(record.fields.get(name or "", ANY), item, at)
         varying = layout.optional.intersection(required_fields(record)) if (layout := layout_of(record.cls)) else set()
         for name in sorted(varying - seen):
-            raise Misfit(f"Missing required field of {record.name}", f"{path}.{name}")
+            raise TypeMismatch(f"Missing required field of {record.name}", f"{path}.{name}")
         return respelled
 
 

@@ -10,7 +10,7 @@ from typing import Any, get_args
 
 from quorate.objects.json.from_json import from_json
 from quorate.objects.values.display import alternatives, item_types
-from quorate.objects.values.hints import PRESENT, Choice, Collection, Misfit, Record, Row, Scalar, Type
+from quorate.objects.values.hints import PRESENT, Choice, Collection, Record, Row, Scalar, Type, TypeMismatch
 
 
 def without_none(declared: Type) -> list[Type]:
@@ -54,7 +54,7 @@ def query_value(declared: Type, name: str, texts: list[str], values: list[Any]) 
     """Return the JSON value of a parameter, given the text of each occurrence and what that is as JSON."""
     if not is_repeated(declared):
         if len(texts) != 1:
-            raise Misfit(f"Expected one `{declared.name}`, got {len(texts)}", name)
+            raise TypeMismatch(f"Expected one `{declared.name}`, got {len(texts)}", name)
         return _text_or_value(declared, texts[0], values[0])
     if len(texts) == 1 and _fits(declared, values[0]):  # a whole JSON array
         return values[0]
@@ -73,7 +73,7 @@ def _fits_only_as_text(declared: Type, text: str, value: Any) -> bool:
 
 
 def _fits(declared: Type, value: Any) -> bool:
-    with suppress(Misfit):
+    with suppress(TypeMismatch):
         from_json(declared, value, "")
         return True
     return False

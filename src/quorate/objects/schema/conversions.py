@@ -22,7 +22,7 @@ import msgspec
 
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import Method
-from quorate.objects.schema.sketches import Sketch, sketch_of
+from quorate.objects.schema.type_schemas import TypeSchema, type_schema_of
 from quorate.objects.values.hints import Type, classes_of
 from quorate.objects.values.instances import layout_of
 
@@ -44,7 +44,7 @@ class Annotation(msgspec.Struct, array_like=True):
     first: Stage
     shape: int
     stamp: int
-    sketch: Sketch
+    schema: TypeSchema
     converts_from: Stage | None = None
     """The code version that preceded this annotation, or None if older values need no conversion."""
 
@@ -72,13 +72,13 @@ def note_annotations(annotations: Annotations, info: ClassInfo, present: Stage, 
     for one in (one for earlier in annotations.values() for one in earlier if one.first.level > present.level):
         one.converts_from = None  # values that missed a rolled-back migration stay unchanged
     for place, declared in places_of(info).items():
-        earlier, sketch = annotations.setdefault(place, []), sketch_of(declared, info.classes)
-        new = Annotation(present, declared.shape, declared.shape, sketch)
+        earlier, schema = annotations.setdefault(place, []), type_schema_of(declared, info.classes)
+        new = Annotation(present, declared.shape, declared.shape, schema)
         if earlier:
-            new.sketch = sketch.with_lost_fields(earlier[-1].sketch)
-            if (new.shape, new.sketch) == (earlier[-1].shape, earlier[-1].sketch):
+            new.schema = schema.with_lost_fields(earlier[-1].schema)
+            if (new.shape, new.schema) == (earlier[-1].shape, earlier[-1].schema):
                 continue
-            new.converts_from = replaced if sketch.converts(earlier[-1].sketch) and not goes_back else None
+            new.converts_from = replaced if schema.converts(earlier[-1].schema) and not goes_back else None
         while any(one.stamp == new.stamp for one in earlier):
             new.stamp = crc32(b"%d" % present.step, new.stamp)
         earlier.append(new)
@@ -104,7 +104,7 @@ class Conversions:
         """Return the `Type` whose `adapt` converts a value from annotation *stamp* to *declared*."""
         if (place, stamp) not in self._changes:
             was = next((one for one in self._annotations.get(place, ()) if one.stamp == stamp), None)
-            self._changes[place, stamp] = declared if was is None else was.sketch.changes_in(declared)
+            self._changes[place, stamp] = declared if was is None else was.schema.changes_in(declared)
         return self._changes[place, stamp]
 
     def stages_since(self, stamp: int, place: str, declared: Type, *, has_names: bool) -> Iterator[Stage]:

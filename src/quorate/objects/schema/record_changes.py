@@ -7,7 +7,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from quorate.objects.declaration.classes import ClassInfo
-from quorate.objects.schema.sketches import Sketch, records_in, sketch_of
+from quorate.objects.schema.type_schemas import TypeSchema, records_in, type_schema_of
 from quorate.objects.values.hints import Record, classes_of
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.scopes import Renamed
@@ -28,7 +28,7 @@ class RecordChange(NamedTuple):
         yield from (f"{name}.{one}: field added ({fields[one].name})" for one in self.added)
         yield from (f"{name}.{one}: field changed ({fields[one].name})" for one in self.changed)
 
-    def misfits(self) -> Iterator[str]:
+    def mismatches(self) -> Iterator[str]:
         """Yield the reasons why stored values could not be read without a migration, each with a remedy."""
         cls = self.record.cls
         layout = None if hasattr(cls, "__required_keys__") else layout_of(cls)  # a TypedDict is stored as a dict
@@ -40,9 +40,9 @@ class RecordChange(NamedTuple):
             yield from (f"a {self.record.name} has no room for their `{one}`: keep that field" for one in self.removed)
 
 
-def record_changes(info: ClassInfo, field: str, before: Sketch, renamed: Renamed) -> Iterator[RecordChange]:
+def record_changes(info: ClassInfo, field: str, before: TypeSchema, renamed: Renamed) -> Iterator[RecordChange]:
     """Compare each record that *field* can hold with the one of its name, or its former name, in *before*."""
-    after = sketch_of(info.types[field], info.classes)
+    after = type_schema_of(info.types[field], info.classes)
     for name, record in records_in(info.types[field], info.classes).items():
         former = (one for one in before.records if name in renamed.get(one, ()))
         old, new = before.records.get(name), after.records[name]

@@ -30,11 +30,11 @@ from quorate.objects.outdated import as_one_call
 from quorate.objects.rows import SHAPE, ChangedRows, Entry, Rows, encode
 from quorate.objects.schema.conversions import ENTRIES, Conversions, Stage, places_of
 from quorate.objects.schema.migrations import Declared, History, Migration
-from quorate.objects.schema.sketches import like_default
+from quorate.objects.schema.type_schemas import like_default
 from quorate.objects.surroundings import has_feature, surround
 from quorate.objects.values import codec, typed
 from quorate.objects.values.floats import warn_of_floats
-from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, type_of
+from quorate.objects.values.hints import ANY, Strictly, Type, TypeMismatch, check_classes, type_of
 from quorate.objects.values.instances import UnknownRecord
 from quorate.objects.values.model_input import classes_kept, models_among
 from quorate.objects.values.scopes import Scope
@@ -79,7 +79,7 @@ class Fields(msgspec.Struct, frozen=True):
     """The declared fields present in the row."""
     lost: dict[str, tuple[int, Any]]
     """Stored fields that the class does not declare, as (annotation id, value) by name."""
-    misfits: dict[str, Misfit]
+    mismatches: dict[str, TypeMismatch]
     """Fields whose values mismatch their annotations."""
 
     def unannotated(self, info: ClassInfo) -> dict[str, tuple[int, Any]]:
@@ -270,10 +270,10 @@ class StoredClass:
             if values is not typed.UNHANDLED:
                 return self.assemble(rows, key, Fields(values, {}, {}), row)
         fields = Fields({}, {}, {}) if row is None else self.read(row)
-        for name, misfit in fields.misfits.items():
+        for name, mismatch in fields.mismatches.items():
             raise TypeError(
                 f"an object was stored by an older version of {self.info.cls.__name__}: "
-                f"{misfit.at(f'{self.info.cls.__name__}.{name}')}; give the class a method "
+                f"{mismatch.at(f'{self.info.cls.__name__}.{name}')}; give the class a method "
                 "`def upgrade(self, old: dict)` that sets the fields from the old ones"
             )
         return self.assemble(rows, key, fields)
@@ -346,14 +346,14 @@ class StoredClass:
                     value = value if shape == self._stamps[name] else self.adapted(value, shape, name, declared)
                     declared.check(value)
                     if name in info.containers and self._behaves_otherwise(value):
-                        raise Misfit(
+                        raise TypeMismatch(
                             f"A {info.containers[name].__name__} would not behave like a {type(value).__name__}"
                         )
                     if problem and self.is_strict:
                         check_classes(value, self.scope)
                 fields.values[name] = value
-            except Misfit as misfit:
-                fields.misfits[name] = misfit
+            except TypeMismatch as mismatch:
+                fields.mismatches[name] = mismatch
         return fields
 
     def read_unconverted(self, row: bytes) -> dict[str, Any]:
@@ -396,8 +396,8 @@ class StoredClass:
             try:
                 if type(value) not in types[name].exact and name not in self.info.containers:
                     types[name].check(value)
-            except Misfit as misfit:
-                raise TypeError(f"a field of {title} cannot be stored: {misfit.at(f'{title}.{name}')}") from None
+            except TypeMismatch as mismatch:
+                raise TypeError(f"a field of {title} cannot be stored: {mismatch.at(f'{title}.{name}')}") from None
             if owners is not None and name not in self.info.containers:
                 warn_of_floats(types[name], value, f"{title}.{name}")
         if lost or list(values) != list(self.info.fields):
@@ -408,7 +408,7 @@ class StoredClass:
     # Conversions
 
     def adapted(self, value: Any, stamp: int, place: str, declared: Type) -> Any:
-        """Convert a value that was stored under another annotation. Raises Misfit."""
+        """Convert a value that was stored under another annotation. Raises TypeMismatch."""
         changes = self.conversions.changes_since(stamp, place, declared)
         adapted = changes.adapt(value, strictly=Strictly.unless(self.is_lenient))
         return like_default(changes, value, adapted, self.info.defaults.get(place))
@@ -454,7 +454,7 @@ class StoredClass:
                 if new[name] != stamps[name] and not (values[name] is None and place in self.info.containers):
                     declared.check(adapted := self.adapted(values[name], stamps[name], place, declared))
                     values[name] = adapted
-            except Misfit:  # parts of it may have been converted in place, so all is read again
+            except TypeMismatch:  # parts of it may have been converted in place, so all is read again
                 return self._convert(written, stamps, [other for other in names if other != name], prefix)
         with suppress(TypeError):
             return codec.write(values, self.scope), new

@@ -20,7 +20,7 @@ from quorate.objects.declaration.methods import Method
 from quorate.objects.rows import ChangedRows, Rows, encode, next_number
 from quorate.objects.storage.stored import StoredClass
 from quorate.objects.values import codec
-from quorate.objects.values.hints import Misfit, check_classes
+from quorate.objects.values.hints import TypeMismatch, check_classes
 
 TIMERS_MAX: Final = 10_000_000
 TIMERS_PER_TICK: Final = 100
@@ -108,8 +108,8 @@ def arguments_of(timer: Timer, method: Method, stored: StoredClass, *, is_strict
         method.check(bound)
         for name in bound if problem and is_strict else ():
             check_classes(bound[name], stored.scope)
-    except Misfit as misfit:
-        raise TypeError(f"{method.title}: {misfit.at(name)}") from None
+    except TypeMismatch as mismatch:
+        raise TypeError(f"{method.title}: {mismatch.at(name)}") from None
     return dict(bound)
 
 

@@ -20,7 +20,7 @@ from quorate.objects.storage.stored import Fields, StoredClass, has_types, shape
 from quorate.objects.values import codec
 from quorate.objects.values.codec import may_differ_in_one_shape
 from quorate.objects.values.descriptors import unreadable
-from quorate.objects.values.hints import Misfit
+from quorate.objects.values.hints import TypeMismatch
 from quorate.objects.values.instances import UnknownRecord
 
 
@@ -60,7 +60,7 @@ def _completed(stored: StoredClass, rows: Rows, key: bytes, row: bytes, dropped:
     """
     _empty(stored, rows, key, dropped & stored.info.containers.keys())
     fields = stored.read(row)
-    if not fields.misfits:
+    if not fields.mismatches:
         row = stored.assemble(rows, key, fields).stored_alone()
     elif has_types(row):
         row = stored.converted_row(row)
@@ -96,12 +96,12 @@ def _upgrade(
     defaults = [name for name in info.fields if name not in given and name not in info.containers]
     run = partial(_call_upgrade, stored, loaded.instance, old, may_return=is_of_format_2)
 
-    for name in _left_alone_by(run, loaded.instance, defaults, () if is_of_format_2 else fields.misfits, old):
+    for name in _left_alone_by(run, loaded.instance, defaults, () if is_of_format_2 else fields.mismatches, old):
         if name in fields.values:
             setattr(loaded.instance, name, fields.values[name])
-        elif name in fields.misfits and (old[name] or getattr(loaded.instance, name)) and not is_of_format_2:
+        elif name in fields.mismatches and (old[name] or getattr(loaded.instance, name)) and not is_of_format_2:
             title = f"{info.cls.__name__}.{name}"
-            raise TypeError(f"`upgrade` has to set {title}: {fields.misfits[name].at(title)}")
+            raise TypeError(f"`upgrade` has to set {title}: {fields.mismatches[name].at(title)}")
     twins.rejoin(loaded.instance.__dict__)
     row = loaded.stored_alone()
     changed.pass_on()
@@ -113,7 +113,7 @@ def _note_former_containers(info: ClassInfo, fields: Fields, old: _Old) -> None:
     for name in (name for name in info.fields if name not in info.containers):
         if isinstance(old.get(name), Container) and old[name].is_attached and old[name]:
             fields.values.pop(name, None)
-            fields.misfits[name] = Misfit(f"it was a {type(old[name]).__name__}")
+            fields.mismatches[name] = TypeMismatch(f"it was a {type(old[name]).__name__}")
 
 
 def _call_upgrade(stored: StoredClass, instance: Any, old: _Old, *, may_return: bool) -> None:
@@ -129,12 +129,12 @@ def _call_upgrade(stored: StoredClass, instance: Any, old: _Old, *, may_return: 
 
 
 def _left_alone_by(
-    run: Callable[[], object], instance: Any, names: list[str], misfits: Collection[str], old: _Old
+    run: Callable[[], object], instance: Any, names: list[str], mismatches: Collection[str], old: _Old
 ) -> list[str]:
     """Call the migration *run*, and return the fields among *names* that it left at their defaults.
 
-    *misfits* are the fields whose stored value no longer fits. They also count if the migration modified them in place
-    without reading *old*, as it then mistook the default for the stored value.
+    *mismatches* are the fields whose stored value no longer fits. They also count if the migration modified them in
+    place without reading *old*, as it then mistook the default for the stored value.
     """
     own = instance.__dict__
     mutable = {name: own[name] for name in names if own[name] is not getattr(type(instance), name)}
@@ -142,7 +142,7 @@ def _left_alone_by(
     # Immutable defaults stay readable through the class. Removing them here reveals even an assignment of the default.
     immutable = {name: own.pop(name) for name in names if name not in mutable}
     with ExitStack() as each:
-        for name in immutable.keys() & misfits:
+        for name in immutable.keys() & mismatches:
             # A migration would take the default for the stored value.
             reason = f'the stored value of `{name}` does not fit its annotation: read `old["{name}"]`'
             each.enter_context(unreadable(type(instance), name, reason))
@@ -150,7 +150,7 @@ def _left_alone_by(
         run()
     alone = [name for name in immutable if name not in own]
     own |= {name: immutable[name] for name in alone}
-    unseen = set(misfits) - old.looked_at
+    unseen = set(mismatches) - old.looked_at
     kept = (name for name, one in mutable.items() if own.get(name) is one)
     return alone + [name for name in kept if name in unseen or codec.write(own[name]) == written[name]]
 

@@ -148,7 +148,7 @@ def read_answer(
     """
     reader = _Reader(scope, refuses_renames=refuses_renames)
     value = reader.read(written)
-    return value, reader.misfit or (reader.unknown if reader.unknown and not is_as_declared(value) else "")
+    return value, reader.mismatch or (reader.unknown if reader.unknown and not is_as_declared(value) else "")
 
 
 class Decoded(NamedTuple):
@@ -420,7 +420,7 @@ class _Reader:
         self._repeated = 0
         self._records = records
         self.problem = ""
-        self.misfit = ""
+        self.mismatch = ""
         self.unknown = ""
         """The last unknown class's name."""
 
@@ -502,7 +502,7 @@ class _Reader:
         self._scope, self._mutables, self._is_plain = Scope(), list(self._mutables), False
         stand_ins = read(keys, room)
         self._scope, self._mutables, self._is_plain = before
-        self.misfit = self.misfit or self.unknown
+        self.mismatch = self.mismatch or self.unknown
         return stand_ins
 
     def _attributes(self, attributes: dict[str, Any], room: int) -> dict[str, Any]:
@@ -531,7 +531,7 @@ class _Reader:
             self.unknown = parts.name
             if layout is not None:
                 self.problem = self.problem or f"a `{parts.name}` does not fit the present class of that name"
-                self.misfit = self.misfit or ".".join(filter(None, (parts.name, member_name(unknown))))
+                self.mismatch = self.mismatch or ".".join(filter(None, (parts.name, member_name(unknown))))
             elif not self._is_plain and (later := self._scope.later_names(parts.name, parts.module)) is not None:
                 self.problem = self.problem or f"a `{parts.name}` is of a class that the service no longer has"
                 unknown.later_names = later

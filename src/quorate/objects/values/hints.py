@@ -48,7 +48,7 @@ Given = Mapping[Any, "Type"]
 """Bindings of type variables."""
 
 
-class Misfit(TypeError):
+class TypeMismatch(TypeError):
     """A value does not match its annotation."""
 
     __module__ = "quorate.objects.hints"  # replies contain it, so it must not follow the file
@@ -56,13 +56,16 @@ class Misfit(TypeError):
     def __init__(self, problem: str, place: str = "") -> None:
         super().__init__(problem, place)
 
-    def inside(self, step: str) -> Misfit:
+    def inside(self, step: str) -> TypeMismatch:
         """Return this error with *step* prepended to its path."""
-        return Misfit(self.args[0], step + self.args[1])
+        return TypeMismatch(self.args[0], step + self.args[1])
 
     def at(self, title: str) -> str:
         """Format the error for a value named *title*."""
         return f"{self.args[0]} - at `{title}{self.args[1]}`"
+
+
+TypeMismatch.__name__ = TypeMismatch.__qualname__ = "Misfit"  # replies contain this too
 
 
 class Strictly(Enum):
@@ -95,13 +98,13 @@ class Type:
         self.name: Final = name
 
     def check(self, value: Any) -> None:
-        """Raise Misfit if the value does not fit this annotation."""
+        """Raise TypeMismatch if the value does not fit this annotation."""
 
     def fits(self, value: Any) -> bool:
         """Whether the value passes `check`."""
         try:
             self.check(value)
-        except Misfit:
+        except TypeMismatch:
             return False
         return True
 
@@ -142,16 +145,18 @@ class Type:
         except (TypeError, NameError):
             return None
 
-    def _misfit(self, value: Any) -> Misfit:
+    def _mismatch(self, value: Any) -> TypeMismatch:
         if isinstance(value, StandIn):
             layout = layout_of(self.hint) if isinstance(self.hint, type) else None
             for name in sorted(layout.of_class.intersection(value.parts.attributes or ())) if layout else ():
-                return Misfit(f"a stored `{self.name}` has `{name}`, which is no field now: remove it in a migration")
+                return TypeMismatch(
+                    f"a stored `{self.name}` has `{name}`, which is no field now: remove it in a migration"
+                )
             text = f"Expected `{self.name}`, got a `{value.parts.name}` that is unknown or different here"
             fields = layout.fields if layout and layout.name == value.parts.name and not value.parts.base else {}
             lacking = [name for name, make in fields.items() if not make and name not in (value.parts.attributes or ())]
-            return Misfit(f"{text}: it lacks `{lacking[0]}`, which has no constant default" if lacking else text)
-        return Misfit(f"Expected `{self.name}`, got `{'None' if value is None else type(value).__name__}`")
+            return TypeMismatch(f"{text}: it lacks `{lacking[0]}`, which has no constant default" if lacking else text)
+        return TypeMismatch(f"Expected `{self.name}`, got `{'None' if value is None else type(value).__name__}`")
 
 
 ANY: Final = Type()
@@ -171,7 +176,7 @@ class Scalar(Type):
 
     def check(self, value: Any) -> None:
         if not isinstance(value, self._classes) or (isinstance(value, StandIn) and layout_of(self.hint) is not None):
-            raise self._misfit(value)
+            raise self._mismatch(value)
 
     def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         if isinstance(value, self.hint):
@@ -213,7 +218,7 @@ class Choice(Type):
 
     def check(self, value: Any) -> None:
         if value not in get_args(self.hint):
-            raise self._misfit(value)
+            raise self._mismatch(value)
 
 
 class Either(Type):
@@ -231,11 +236,11 @@ class Either(Type):
         for part in self.parts:
             try:
                 part.check(value)
-            except Misfit as misfit:
-                inner = misfit if misfit.args[1] else inner
+            except TypeMismatch as mismatch:
+                inner = mismatch if mismatch.args[1] else inner
             else:
                 return
-        raise inner or self._misfit(value)
+        raise inner or self._mismatch(value)
 
     def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         """Convert to the matching alternative. A value that fits already, or an ambiguous record, is kept."""
@@ -259,7 +264,7 @@ class Constrained(Type):
         try:
             msgspec.convert(value, self.hint)
         except msgspec.ValidationError:
-            raise Misfit(f"Expected `{self.name}` within the limits of its annotation") from None
+            raise TypeMismatch(f"Expected `{self.name}` within the limits of its annotation") from None
 
     def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         return self.parts[0].adapt(value, strictly=strictly)
@@ -273,7 +278,7 @@ class Collection(Type):
     a set matches only a set annotation: other code would iterate over it, in an order that differs between replicas."""
 
     keeps_class = False
-    """Whether `adapt` keeps the collection's class and converts only its items (`objects.schema.sketches`)."""
+    """Whether `adapt` keeps the collection's class and converts only its items (`objects.schema.type_schemas`)."""
 
     def __init__(self, hint: Any, cls: type, parts: tuple[Type, ...]) -> None:
         super().__init__(hint, f"{cls.__name__}[{', '.join(part.name for part in parts)}]")
@@ -282,9 +287,9 @@ class Collection(Type):
 
     def check(self, value: Any) -> None:
         if not isinstance(value, (self.cls, *_COLLECTIONS, abc.MutableSequence)):
-            raise self._misfit(value)
+            raise self._mismatch(value)
         if isinstance(value, abc.Set) and not issubclass(self.cls, abc.Set):
-            raise Misfit(f"Expected `{self.name}`, got a set, which has no order: use `sorted`")
+            raise TypeMismatch(f"Expected `{self.name}`, got a set, which has no order: use `sorted`")
         _check_all(self.parts[0], value[:1] if isinstance(value, range) else value, "[...]")
 
     def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
@@ -315,7 +320,7 @@ class Row(Collection):
 
     def check(self, value: Any) -> None:
         if not isinstance(value, tuple | list) or len(value) != len(self.parts):
-            raise self._misfit(value)
+            raise self._mismatch(value)
         for number, part in enumerate(self.parts):
             _check_all(part, (value[number],), f"[{number}]")
 
@@ -334,7 +339,7 @@ class Dictionary(Collection):
 
     def check(self, value: Any) -> None:
         if not isinstance(value, abc.Mapping):
-            raise self._misfit(value)
+            raise self._mismatch(value)
         _check_all(self.parts[0], value.keys(), ".keys()")
         _check_all(self.parts[1], value.values(), "[...]")
 
@@ -387,9 +392,9 @@ class Record(Type):
         elif isinstance(value, self.cls):
             record_of(type(value)).check(value)
         elif type(value) is dict and self._needs_constructor(value):
-            raise Misfit(f"Expected `{self.name}`, got `dict`: call the constructor, `{self.name}(...)`")
+            raise TypeMismatch(f"Expected `{self.name}`, got `dict`: call the constructor, `{self.name}(...)`")
         else:
-            raise self._misfit(value)
+            raise self._mismatch(value)
 
     def _may_lack(self, value: Any, name: str) -> bool:
         """Whether a field may read as None: it has a default, or is unset, which the codec reports."""
@@ -397,12 +402,12 @@ class Record(Type):
 
     def _check_typed_dict(self, value: Any) -> None:
         if not isinstance(value, dict):
-            raise self._misfit(value)
+            raise self._mismatch(value)
         for name, field in self.fields.items():
             if name in value:
                 _check_all(field, (value[name],), f".{name}")
             elif name in self.cls.__required_keys__:
-                raise Misfit(f"Expected `{self.name}`, got a dict without {name!r}")
+                raise TypeMismatch(f"Expected `{self.name}`, got a dict without {name!r}")
 
     def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         layout = self._layout
@@ -459,22 +464,22 @@ class Record(Type):
 
 
 def check_classes(value: Any, scope: Scope) -> None:
-    """Raise Misfit if a converted value still holds a record without a matching class."""
+    """Raise TypeMismatch if a converted value still holds a record without a matching class."""
     if problem := codec.read_and_judge(codec.write(value), scope)[1]:
-        raise Misfit(problem)
+        raise TypeMismatch(problem)
 
 
 def _check_all(declared: Type, values: Iterable[Any], step: str) -> None:
     if type(declared) is Type or declared.exact.issuperset(map(type, values)):
         return
-    misfits = []
+    mismatches = []
     for value in values:
         try:
             declared.check(value)
-        except Misfit as misfit:
-            misfits.append(misfit)
-    if misfits:  # sets are unordered, so do not pick the first
-        raise min(misfits, key=lambda misfit: misfit.args).inside(step)
+        except TypeMismatch as mismatch:
+            mismatches.append(mismatch)
+    if mismatches:  # sets are unordered, so do not pick the first
+        raise min(mismatches, key=lambda mismatch: mismatch.args).inside(step)
 
 
 def _names_an_enum(hint: Any) -> bool:

@@ -54,6 +54,8 @@ _NAMED_IN_REPLIES: Final = {
 }
 """Maps the module names that replies and stored values contain to the modules that define those classes. A client
 imports them on demand, as `import quorate` does not load them."""
+_NAME_IN_SOURCE: Final = {("quorate.objects.hints", "Misfit"): "TypeMismatch"}
+"""Maps the module and name of a class in replies to its name in the source, where they differ."""
 
 
 class Scope:
@@ -129,10 +131,12 @@ class OpenScope(Scope):
             return known
         if module in _NAMED_IN_REPLIES:
             import_module(_NAMED_IN_REPLIES[module])
+        path = name.removesuffix(_EXACT)
+        path = _NAME_IN_SOURCE.get((module, path), path)
         for place in (_NAMED_IN_REPLIES.get(module, module), "__main__"):
             with suppress(KeyError, TypeError):
                 found: Any = sys.modules[place]
-                for part in name.removesuffix(_EXACT).split("."):
+                for part in path.split("."):
                     found = vars(found)[part]
                 if isinstance(found, type) and module_of(found) == module:
                     return layout_of(found)

@@ -152,7 +152,7 @@ def refuse_unsafe_changes(folder: ReplicaFolder, before: Mapping[str, str], stor
         old = before.get(name, now[name])
         if old != now[name] and depends(stored) and not (name in MAY_GROW and int(now[name]) > int(old)):
             raise _refusal(folder, name, old, "and what it holds depends on that", _BY_BACKUP)
-    for name, evidence in _misfits(folder.configuration.settings, stored):
+    for name, evidence in _mismatches(folder.configuration.settings, stored):
         old = before.get(name, now[name])
         raise _refusal(folder, name, "another value" if old == now[name] else old, f"as {evidence}", _BY_BACKUP)
 
@@ -168,7 +168,7 @@ def _state_of(shown: str) -> str | None:
     return service if ":" in describe(service).service else "objects"
 
 
-def _misfits(settings: Settings, stored: Stored) -> Iterator[tuple[str, str]]:
+def _mismatches(settings: Settings, stored: Stored) -> Iterator[tuple[str, str]]:
     """Find the settings that contradict the stored records, each with an explanation."""
     taken = [record.sequence_number for record in stored.log if isinstance(record, CheckpointRecord)]
     for number in (stored.stable, *taken):

@@ -19,10 +19,10 @@ from quorate.objects.values.hints import (
     Collection,
     Constrained,
     Either,
-    Misfit,
     Record,
     Strictly,
     Type,
+    TypeMismatch,
     classes_of,
     record_of,
     type_of,
@@ -44,35 +44,37 @@ _UNKNOWN: Final = Node("")
 _Records = dict[str, dict[str, Node]]
 
 
-class Sketch(msgspec.Struct, array_like=True):
+class TypeSchema(msgspec.Struct, array_like=True):
     """A storable description of an annotation: its type tree and its records' fields."""
 
     node: Node
     records: _Records
     """The fields of each record and its subclasses, by class name, or by `module:name` if names clash."""
 
-    def with_lost_fields(self, earlier: Sketch) -> Sketch:
+    def with_lost_fields(self, earlier: TypeSchema) -> TypeSchema:
         """Return a copy that also has the record fields removed since *earlier*: they stay stored and may come back."""
-        return Sketch(self.node, {name: earlier.records.get(name, {}) | own for name, own in self.records.items()})
+        return TypeSchema(self.node, {name: earlier.records.get(name, {}) | own for name, own in self.records.items()})
 
-    def converts(self, earlier: Sketch) -> bool:
+    def converts(self, earlier: TypeSchema) -> bool:
         """Whether values stored under the annotation *earlier* need conversion. Added fields alone need none."""
         pairs = ((own, earlier.records.get(name, {})) for name, own in self.records.items())
         return self.node != earlier.node or any(new[one] != old[one] for new, old in pairs for one in new.keys() & old)
 
     def changes_in(self, declared: Type) -> Type:
-        """Return a variant of *declared* whose `adapt` converts only the parts that differ from this sketch."""
+        """Return a variant of *declared* whose `adapt` converts only the parts that differ from this schema."""
         return _since(declared, self.node, self.records)
 
 
-def sketch_of(declared: Type, known: Sequence[type]) -> Sketch:
+def type_schema_of(declared: Type, known: Sequence[type]) -> TypeSchema:
     """Return an annotation's structural description, including record subclasses among *known*."""
     records = records_in(declared, known).items()
-    return Sketch(_node_of(declared), {name: {k: _node_of(v) for k, v in one.fields.items()} for name, one in records})
+    return TypeSchema(
+        _node_of(declared), {name: {k: _node_of(v) for k, v in one.fields.items()} for name, one in records}
+    )
 
 
 def records_in(declared: Type, known: Sequence[type]) -> dict[str, Record]:
-    """Return the records in an annotation and their subclasses among *known*, by their names in a `Sketch`."""
+    """Return the records in an annotation and their subclasses among *known*, by their names in a `TypeSchema`."""
     found: dict[type, Record] = {}
     waiting = list(classes_of([declared]))
     while waiting:
@@ -87,7 +89,7 @@ def records_in(declared: Type, known: Sequence[type]) -> dict[str, Record]:
 
 def like_default(declared: Type, value: Any, adapted: Any, make_default: Callable[[], Any] | None) -> Any:
     """Give an *adapted* `defaultdict` or `deque` the factory or `maxlen` of the field's default, which the annotation
-    lacks. Raises Misfit."""
+    lacks. Raises TypeMismatch."""
     if not isinstance(declared, Collection) or declared.keeps_class or declared.cls not in (defaultdict, deque):
         return adapted
     if make_default is None or isinstance(value, declared.cls) or not declared.fits(adapted):
@@ -97,7 +99,7 @@ def like_default(declared: Type, value: Any, adapted: Any, make_default: Callabl
         return defaultdict(default.default_factory, adapted)
     if type(default) is deque and default.maxlen is not None:
         if len(adapted) > default.maxlen:
-            raise Misfit(f"Expected at most {default.maxlen} items, got {len(adapted)}")
+            raise TypeMismatch(f"Expected at most {default.maxlen} items, got {len(adapted)}")
         return deque(adapted, default.maxlen)
     return adapted
 
