@@ -77,7 +77,7 @@ READS_NEVER_WRITE: Final = 5  # an entry of a Map or Log that a method only read
 DATED_RESTORES: Final = 5  # the audit entry of a joint restore has its time, and the end of the restored history
 IDLE_SESSIONS_CLOSE: Final = 5  # and a checkpoint limits a client's results by their encoded size
 TIMERS_BY_OBJECT: Final = 5  # deleting an object removes its timers
-LEASE_GRACE: Final = 5  # the leases of the ready-made classes outlast an outage
+LEASE_GRACE: Final = 5  # the leases of the batteries outlast an outage
 RETURNED_DELIVERIES: Final = 5  # a cancelled `take` gives its item back
 NEWCOMERS_FOLLOW_LOG: Final = 5  # a replica that can read this format answers FETCH-LOG
 ORGANISATIONS: Final = 5  # keys have owners; auditors, permits and the setting `multi_party`
@@ -106,7 +106,7 @@ TIMER_POSITIONS: Final = 6  # a stuck timer is dropped alone
 EQUAL_CALLS: Final = 6  # an idempotency key covers equal arguments, and only a method that has begun uses it up
 ONCE_LIMIT_BY_OWNER: Final = 6  # with `multi_party`, an organisation's clients share one limit for their outcomes
 MIXED_RANGES: Final = 6  # a range of a SortedMap skips the keys that cannot be compared with its bounds
-SUBCLASS_RULES: Final = 6  # with `multi_party`, no built-in call gets around an override in a ready-made class
+SUBCLASS_RULES: Final = 6  # with `multi_party`, no built-in call gets around an override in a battery
 EXACT_TYPE_SCHEMAS: Final = 6  # `*catalogue` describes records without the fields that they have lost
 DROPPED_FIELDS: Final = 6  # in new versions of classes, results leave out the fields that a record has lost
 

@@ -113,7 +113,7 @@ class _Service(ObjectsService):
         for problem in unsupported_annotations({info.full_name: info for info in found}):
             warn(problem, stacklevel=1)
         infos = class_infos_in({str(number): cls for number, cls in enumerate(classes)})
-        files = {info.names.get("__file__") or "" for info in infos.values() if not info.is_built_in}
+        files = {info.names.get("__file__") or "" for info in infos.values() if not info.is_battery}
         self.active.replace_classes(infos, [Path(file).read_bytes() for file in files if Path(file).is_file()])
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
@@ -122,10 +122,10 @@ class _Service(ObjectsService):
         return answer
 
     def find_differences(self, steps: list[Step]) -> list[str]:
-        """Replay steps to find non-determinism, unless all classes are built in."""
+        """Replay steps to find non-determinism, unless all classes are batteries."""
         return (
             []
-            if all(info.is_built_in for info in self.active.class_infos.values())
+            if all(info.is_battery for info in self.active.class_infos.values())
             else find_differences(self.active.class_infos, steps, self.authority)
         )
 

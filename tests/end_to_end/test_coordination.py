@@ -1,4 +1,4 @@
-"""The ready-made classes on a real cluster, while workers and replicas are killed."""
+"""The batteries on a real cluster, while workers and replicas are killed."""
 
 import asyncio
 import subprocess

@@ -61,6 +61,6 @@ def test_the_readmes_class_survives_the_primary(
         "[15, 5]",
         "a `def` method cannot be called from asyncio: write `await quorate.aio(alice.deposit)(5)`",
     ]
-    (tmp_path / "locks-data").symlink_to("bank-data")  # every service of classes has the ready-made ones
+    (tmp_path / "locks-data").symlink_to("bank-data")  # every service of classes has the batteries
     shown = dict(re.findall(r"^\$ python (\S+)\n(.*?)```", COORDINATION.read_text(), re.DOTALL | re.MULTILINE))
     assert {name: run(name) for name in ("lock.py", "semaphore.py", "jobs.py")} == shown

@@ -1,4 +1,4 @@
-"""Seeded calls of the ready-made classes, as clients of format 2 send them. It runs with any version of Quorate.
+"""Seeded calls of the batteries, as clients of format 2 send them. It runs with any version of Quorate.
 
 Run as a program, it prints what `test_batteries_of_format_2.py` has recorded."""
 

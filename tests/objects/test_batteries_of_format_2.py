@@ -1,4 +1,4 @@
-"""The ready-made classes while a cluster has state format 1 or 2, and when it leaves that."""
+"""The batteries while a cluster has state format 1 or 2, and when it leaves that."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The ready-made classes in time: timers, waiting, `with` blocks, and workers that die."""
+"""The batteries in time: timers, waiting, `with` blocks, and workers that die."""
 
 import asyncio
 import threading

@@ -112,14 +112,14 @@ def test_a_version_goes_on_after_the_format_is_raised_as_it_would_have(client):
     assert [one in pair for one, *pair in zip(values_in(raised), values_in(stays), expected, strict=True)] == [True] * 5
 
 
-def test_a_subclass_of_a_ready_made_class_goes_on_after_the_format_is_raised():
+def test_a_subclass_of_a_battery_goes_on_after_the_format_is_raised():
     orders = replayed().raise_format().open(shop.Orders, "orders")
     size = orders.size()
     assert orders.done(orders.take(60).number)
     assert orders.size() == size - 1
 
 
-def test_the_items_of_ready_made_classes_get_their_types_back():
+def test_the_items_of_batteries_get_their_types_back():
     replica = Older(quorate.Dict)
     lines = replica.open(quorate.Dict[tuple[Decimal, int], shop.Line], "lines")
     lines.set((Decimal("1.50"), 2), shop.Line(Decimal(3), {"a"}))

@@ -13,7 +13,7 @@ NAMES = ["Lock", "Semaphore", "Election", "Queue"]
 
 
 class Lease:
-    """A lease of 30 seconds on an object of a ready-made class."""
+    """A lease of 30 seconds on an object of a battery."""
 
     def __init__(self, cluster, cls, name="x"):
         it = cluster.open(quorate.Queue[str] if cls == "Queue" else getattr(quorate, cls), name)

@@ -29,7 +29,7 @@ def test_the_page_is_up_to_date() -> None:
     assert generated(ROOT) == PAGE, "run `.venv/bin/python tools/api_reference.py`"
 
 
-def test_every_public_name_and_every_method_of_a_ready_made_class_is_there() -> None:
+def test_every_public_name_and_every_method_of_a_battery_is_there() -> None:
     assert [name for name in quorate.__all__ if not section(name)] == []
     for info in class_infos_in(vars(batteries)).values():
         of_client = (name for name in vars(info.cls) if name[0] != "_" and callable(getattr(info.cls, name)))

@@ -1,4 +1,4 @@
-"""Client-side behaviour of the ready-made classes: waiting for a lock or item, and holding a lease in a `with` block.
+"""Client-side behaviour of the batteries: waiting for a lock or item, and holding a lease in a `with` block.
 
 Each is written once for the blocking and the asyncio client, as a generator of steps (`client.steps`).
 """

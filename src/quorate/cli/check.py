@@ -167,7 +167,7 @@ def _run(module: str) -> tuple[list[str], list[str]]:
     problems += unsorted_sets(infos) + unsupported_annotations(infos)
     if exceeded is not None:
         problems.append(f"{_describe_excess(*calls[len(returned)], exceeded)}; no further calls were made")
-    methods = {method.title for info in infos.values() if not info.is_built_in for method in info.methods.values()}
+    methods = {method.title for info in infos.values() if not info.is_battery for method in info.methods.values()}
     return problems, sorted(methods - {title for _, title in compress(calls, returned)})
 
 

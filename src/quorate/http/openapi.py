@@ -41,7 +41,7 @@ _RETURNED: Final = "The method has returned"
 
 
 def document(described: dict[str, Any], title: str, root: str, *, has_token: bool) -> dict[str, Any]:
-    """Describe the user's classes, or the ready-made ones if there are none. *root* is the gateway's path."""
+    """Describe the user's classes, or the batteries if there are none. *root* is the gateway's path."""
     version = described["version"] or quorate.__version__
     if not described["methods"]:
         infos = {info.name: info for info in class_infos_in(vars(batteries)).values()}

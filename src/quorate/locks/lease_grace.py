@@ -1,4 +1,4 @@
-"""The rule for leases after an outage, which files and the ready-made classes share. Times are in microseconds.
+"""The rule for leases after an outage, which files and the batteries share. Times are in microseconds.
 
 Nobody can renew during an outage, and the agreed time jumps over it. So a lease whose check comes late gets a grace
 period. It gets only one between two renewals, or repeated outages would keep a dead holder's lease alive.

@@ -61,7 +61,7 @@ def test_an_upgrade_that_would_change_the_class_of_a_timers_argument_is_refused(
         bank.switch(body.format("Credit"), head("dataclass", "Credit"))
 
 
-def test_a_client_knows_the_results_of_the_ready_made_classes_without_having_used_them():
+def test_a_client_knows_the_results_of_the_batteries_without_having_used_them():
     read = "from quorate.objects.values import codec, scopes; import sys; written = sys.stdin.buffer.read()"
     program = f"{read}; print(codec.read(written, scopes.OpenScope()).token)"
     done = subprocess.run(

@@ -181,7 +181,7 @@ def test_a_field_that_is_not_stored_matches_only_its_default(quorate_cluster, ch
 
 
 @pytest.mark.parametrize("change", RENAMED)
-def test_the_ready_made_classes_refuse_keys_whose_class_a_client_has_renamed(quorate_cluster, change):
+def test_the_batteries_refuse_keys_whose_class_a_client_has_renamed(quorate_cluster, change):
     old, new = RENAMED[change]
     quorate_cluster.open(quorate.Dict[type(old), int], "d")[old] = 1
     quorate_cluster.open(quorate.Set[type(old)], "s").add(old)

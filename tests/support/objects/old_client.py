@@ -9,10 +9,10 @@ from quorate.objects.wire.calls import Call, Returned, decode_answer, encode_pla
 
 
 def untyped(pending):
-    """Encode a call by position, with its defaults unless the class is ready-made."""
+    """Encode a call by position, with its defaults unless the class is a battery."""
     method, info = pending.method, pending.info
     bound, names = codec.read(pending._arguments, pending._opened.scope), list(method.types)
-    while names and info.is_built_in and names[-1] not in bound:
+    while names and info.is_battery and names[-1] not in bound:
         names.pop()
     arguments = encoding.encode([bound[name] if name in bound else method.defaults[name] for name in names])
     return Call(info.name, pending._opened.name, method.name, msgspec.Raw(arguments))

@@ -175,7 +175,7 @@ _EARLIER: Final = {cls.__name__: class_info(cls) for cls in (Lock, Semaphore, El
 
 
 def as_it_was(info: ClassInfo) -> tuple[type, tuple[str, ...]]:
-    """The class that runs for *info*, and its fields. A user's subclass of a ready-made class gets the earlier methods
+    """The class that runs for *info*, and its fields. A user's subclass of a battery gets the earlier methods
     between its own and those of today."""
     bases = (base for base in info.cls.__mro__ if base.__module__ == "quorate.batteries" and base.__name__ in _EARLIER)
     today = next(bases, None)

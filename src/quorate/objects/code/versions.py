@@ -135,7 +135,7 @@ class Versions:
         infos, files = self._class_infos_of(modules.load()), modules.files
         infos |= namesakes_in((sys.modules[name] for name in sorted(files.paths) if name in sys.modules), infos)
         sources = {path.relative_to(files.root).as_posix(): text for path, text in files.sources.items()}
-        for info in (info for info in infos.values() if not info.is_built_in):
+        for info in (info for info in infos.values() if not info.is_battery):
             info.sources = sources
         return infos
 

@@ -1,4 +1,4 @@
-"""The timers that end the leases of the ready-made classes. From state format 5 on they follow `locks.lease_grace`.
+"""The timers that end the leases of the batteries. From state format 5 on they follow `locks.lease_grace`.
 
 State format 3 has frozen the fields of these classes, so a grace period is stored with the timer.
 """

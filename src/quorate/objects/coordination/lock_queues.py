@@ -85,7 +85,7 @@ def is_disposable(lock: Loaded, rows: Rows) -> bool:
     """Whether a lock can be deleted, because it equals a new one except for its token. User subclasses are kept, as
     their existence may matter."""
     info = lock.stored.info
-    if not info.is_built_in or rows.get(lock.key + QUEUE) is not None:
+    if not info.is_battery or rows.get(lock.key + QUEUE) is not None:
         return False
     if any(getattr(lock.instance, name) != getattr(info.cls, name) for name in info.fields if name not in info.tokens):
         return False

@@ -182,7 +182,7 @@ def namesakes_in(modules: Iterable[ModuleType], infos: Mapping[str, ClassInfo]) 
     taken = {f"{module_of(base)}:{base.__name__}" for info in infos.values() for base in info.cls.__mro__}
     namesakes = {}
     for info in (info for module in modules for info in class_infos_in(vars(module)).values()):
-        if info.name in infos and not info.is_built_in and info.full_name not in taken:
+        if info.name in infos and not info.is_battery and info.full_name not in taken:
             with suppress(TypeError, NameError):  # no client can open such a class, and kept versions have to load
                 info.check()
                 namesakes[info.full_name] = info
@@ -198,10 +198,10 @@ class ClassInfo:
         self.fields: Final = _fields_of(cls)
         for name in self.fields:
             _default_of(cls, name)  # a missing default fails at the class statement
-        self.is_built_in: Final = cls.__module__ == "quorate.batteries"
-        self.name: Final = f"quorate.{cls.__name__}" if self.is_built_in else cls.__name__
-        """The class name used in calls. Built-in classes have a prefix, so they cannot clash with the user's."""
-        self.module: Final = "" if self.is_built_in else module_of(cls)
+        self.is_battery: Final = cls.__module__ == "quorate.batteries"
+        self.name: Final = f"quorate.{cls.__name__}" if self.is_battery else cls.__name__
+        """The class name used in calls. Batteries have a prefix, so they cannot clash with the user's."""
+        self.module: Final = "" if self.is_battery else module_of(cls)
         self.full_name: Final = f"{self.module}:{self.name}"
         self.sources: dict[str, bytes] = {}
         """The source files of the class's version, by path. Empty if it is not versioned."""
@@ -380,7 +380,7 @@ class ClassInfo:
         """Snapshots of the mutable globals of the class's module, and of the user modules that it refers to."""
         own = set(map(module_in, self.sources))
         others = [vars(one) for one in self.names.values() if isinstance(one, ModuleType) and one.__name__ in own]
-        return ModuleValues([] if self.is_built_in else [self.names, *others])
+        return ModuleValues([] if self.is_battery else [self.names, *others])
 
     def new_fields(self, names: Iterable[str] | None = None) -> dict[str, Any]:
         """Return fresh default values for the fields in *names*, or for all fields."""

@@ -66,7 +66,7 @@ class CallChecks:
 
 
 class Enforcement:
-    """The checks of one class in a version of state format 6. A ready-made class checks only its arguments, as it
+    """The checks of one class in a version of state format 6. A battery checks only its arguments, as it
     must be able to hand out what it has accepted."""
 
     def __init__(self, info: ClassInfo, scope: Scope, own_packages: Collection[str]) -> None:
@@ -77,7 +77,7 @@ class Enforcement:
         self._in_json: Final[dict[object, dict[str, Validator | None]]] = {}
         for cls in info.classes:
             watch_constructor(cls, module_of(cls).partition(".")[0] in own_packages)
-        methods = () if info.is_built_in else info.methods.values()
+        methods = () if info.is_battery else info.methods.values()
         self._passed: Final = {one.function: (one, checks) for one in methods if (checks := self._checks_within(one))}
         for name in (name for name, method in info.methods.items() if method.function in self._passed):
             guard(info.cls, name)
@@ -192,13 +192,13 @@ class Enforcement:
             for name, check in doubtful.items():
                 if check.constraint is not None:
                     check.constraint.enforce(copy[name])
-        self._arriving.enforce_records(one._replace(missing=[]) if self._info.is_built_in else one for one in records)
+        self._arriving.enforce_records(one._replace(missing=[]) if self._info.is_battery else one for one in records)
 
     @cached_property
     def fields(self) -> dict[str, Check]:
         """The checks of those fields that have any. Containers check their entries themselves."""
         info = self._info
-        names = () if info.is_built_in else (name for name in info.fields if name not in info.containers)
+        names = () if info.is_battery else (name for name in info.fields if name not in info.containers)
         found = {
             name: self._stored.of(annotation_of(info, name), info.types[name], self._title(name)) for name in names
         }
@@ -225,7 +225,7 @@ class Enforcement:
 
     def _checks_of_container(self, name: str) -> tuple[Check | None, Check | None]:
         info, title = self._info, self._title(name)
-        if info.is_built_in or name not in info.containers:
+        if info.is_battery or name not in info.containers:
             return None, None
         hints, types = (Any, Any, *get_args(info.hints[name]))[-2:], (ANY, ANY, *info.types[name].parts)[-2:]
         return self._stored.of(hints[0], types[0], f"{title}.keys()"), self._stored.of(

@@ -174,14 +174,14 @@ class Method:
         """Decode the method's result. For a generic class such as `Queue[Job]` it is converted to the type argument, as
         it may have been stored without types, or by a program whose `Job` is in another module.
         """
-        is_ready_made = self.owner.__module__ == "quorate.batteries"
-        read = partial(codec.read_answer, scope=scope, refuses_renames=not is_ready_made)
+        is_battery = self.owner.__module__ == "quorate.batteries"
+        read = partial(codec.read_answer, scope=scope, refuses_renames=not is_battery)
         result, unfit = read(written) if self._is_generic else read(written, is_as_declared=self.returns.fits)
         if self._is_generic:
             result = self.returns.adapt(result, strictly=Strictly.BY_NAME)
             unfit = unfit and read(codec.write(result))[1]
         try:
-            if is_ready_made and self._is_generic:  # other results are unchecked, as in Python
+            if is_battery and self._is_generic:  # other results are unchecked, as in Python
                 self.returns.check(result)
         except TypeMismatch as mismatch:
             raise TypeError(f"{mismatch.at(self.title + '()')}: open the object with the types that it holds") from None

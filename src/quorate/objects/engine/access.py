@@ -44,6 +44,6 @@ def _refuse_if_kept(registry: ClassRegistry, info: ClassInfo, name: str) -> None
 def why_not_deletable(registry: ClassRegistry, info: ClassInfo, authority: Authority, context: Context) -> str | None:
     """Return why this client may not delete an object whose class has no `allows("delete")`, or None if it may."""
     if authority.is_multi_party:
-        remedy = "no ready-made class does" if info.is_built_in else _NEEDS_CHECK
+        remedy = "no ready-made class does" if info.is_battery else _NEEDS_CHECK
         return f"with multi_party the class must allow it, and {remedy}"
-    return _HAS_RULES if registry.guards_deletion and not (info.is_built_in or context.is_administrator) else None
+    return _HAS_RULES if registry.guards_deletion and not (info.is_battery or context.is_administrator) else None

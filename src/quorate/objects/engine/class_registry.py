@@ -17,7 +17,7 @@ from quorate.objects.engine.class_values import ClassValues
 from quorate.objects.engine.declarations import pydantic_types_in
 from quorate.objects.engine.permissions import checks_of, kept_by, shortcuts_of
 from quorate.objects.schema.conversions import Stage
-from quorate.objects.schema.migrations import Catalogue, Declared, Migration, history_of_built_in
+from quorate.objects.schema.migrations import Catalogue, Declared, Migration, history_of_battery
 from quorate.objects.storage.stored import StoredClass
 from quorate.objects.surroundings import LOCAL_VALUES
 from quorate.objects.validation.validators import agree_on_time_in_adapters
@@ -62,16 +62,16 @@ class ClassRegistry:
         for info in infos.values():
             _ = info.module_values  # snapshot before any method can change them
             name = catalogue.name_of(info)
-            if info.is_built_in:  # they hold any client's values, whose class names may clash with ours
-                stored = StoredClass(info, name, history_of_built_in(info), 0, exact, self._in_version, is_neutral=True)
+            if info.is_battery:  # they hold any client's values, whose class names may clash with ours
+                stored = StoredClass(info, name, history_of_battery(info), 0, exact, self._in_version, is_neutral=True)
             else:
                 stored = self._in_force(info, name, is_lenient=is_lenient)
             self.classes[name] = self._with_checks(stored)
-        self.class_values: Final = ClassValues([one for one in infos.values() if not (one.is_built_in or is_lenient)])
+        self.class_values: Final = ClassValues([one for one in infos.values() if not (one.is_battery or is_lenient)])
         self._by_class: Final = {
             one.info.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
         }
-        """The classes by type, for `open_object`. Here built-in ones check their values too, as methods use them."""
+        """The classes by type, for `open_object`. Here batteries check their values too, as methods use them."""
         self._by_name: Final[dict[str, list[StoredClass]]] = {}
         for stored in self.classes.values():
             self._by_name.setdefault(stored.info.name, []).append(stored)
@@ -108,7 +108,7 @@ class ClassRegistry:
 
     @cached_property
     def has_agreed_values(self) -> bool:
-        """Whether clocks and `random` give the agreed values. The ready-made classes alone need no patches."""
+        """Whether clocks and `random` give the agreed values. The batteries alone need no patches."""
         return self.catalogue.has_agreed_values and bool(self.catalogue.classes)
 
     @property
@@ -128,7 +128,7 @@ class ClassRegistry:
 
     @cached_property
     def _needs_patches(self) -> bool:
-        own = [stored.info.cls for stored in self.classes.values() if not stored.info.is_built_in]
+        own = [stored.info.cls for stored in self.classes.values() if not stored.info.is_battery]
         return self.has_agreed_values and not all(hasattr(cls, LOCAL_VALUES) for cls in own)
 
     def begin_call(self) -> None:
@@ -164,7 +164,7 @@ class ClassRegistry:
         return len(self._by_name[stored.info.name]) == 1 and stored.info.name not in self._removed
 
     def write_for_any_client(self, value: Any) -> bytes:
-        """Encode a built-in class's result. Clients resolve classes by name, so a value is marked if its class name is
+        """Encode a battery's result. Clients resolve classes by name, so a value is marked if its class name is
         ambiguous."""
         written = codec.write(value)
         return codec.write(codec.read(written, self._marking)) if self._marking.is_needed else written
@@ -250,7 +250,7 @@ class ClassRegistry:
     def _scope_of(self, infos: Mapping[str, ClassInfo], *, is_exact: bool = False) -> Scope:
         classes = [cls for info in infos.values() for cls in info.classes]
         if self.catalogue.version_format >= features.TEXT_VALUES:
-            classes += (cls for info in infos.values() if not info.is_built_in for cls in pydantic_types_in(info))
+            classes += (cls for info in infos.values() if not info.is_battery for cls in pydantic_types_in(info))
         return Scope(classes, is_exact=is_exact, homes=self.catalogue.homes, renamed=self.catalogue.renamed)
 
 

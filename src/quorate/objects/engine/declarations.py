@@ -20,7 +20,7 @@ from quorate.objects.values.texts import is_text_class, parser_of
 
 def unsupported_annotations(infos: Mapping[str, ClassInfo]) -> list[str]:
     """Return a warning for each check that cannot be enforced, and each type that cannot be stored."""
-    return sorted({text for info in infos.values() if not info.is_built_in for text in _problems(info)})
+    return sorted({text for info in infos.values() if not info.is_battery for text in _problems(info)})
 
 
 def _problems(info: ClassInfo) -> Iterator[str]:

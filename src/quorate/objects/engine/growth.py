@@ -18,9 +18,9 @@ from quorate.objects.wire.calls import Call
 _ENOSPC: Final = 28
 _NO_SPACE: Final = "the replicas' disks lack room: write less, delete data, or enlarge the disks"
 _ALWAYS_ALLOWED: Final = frozenset({"renew", "release", "resign", "take", "done"})
-"""Built-in methods allowed even on a full disk, so that lease holders can finish and queues can drain."""
+"""Methods of batteries allowed even on a full disk, so that lease holders can finish and queues can drain."""
 _ALLOWED_DURING_ALARM: Final = frozenset({"acquire", "stand", WAIT.name})
-"""Built-in methods allowed during a disk alarm, as a cleanup job may need a lock. They must still fit into the disk
+"""Methods of batteries allowed during a disk alarm, as a cleanup job may need a lock. They must still fit into the disk
 headroom, because the number of leases is unbounded.
 """
 _DISCARD_BYTES: Final = 128
@@ -64,7 +64,7 @@ def _allowance(registry: ClassRegistry, call: Call, rows: Rows, headroom: int, c
     stored, method = method_of(registry, call, context.state_format)
     if method.only_reads:  # it may have migrated the object
         return NO_LIMIT
-    if stored.info.is_built_in and method.name in _ALWAYS_ALLOWED | _ALLOWED_DURING_ALARM:
+    if stored.info.is_battery and method.name in _ALWAYS_ALLOWED | _ALLOWED_DURING_ALARM:
         if rows.get(stored.key_of(call.name)) is not None:
             return NO_LIMIT if method.name in _ALWAYS_ALLOWED else headroom
         if has_queue(stored.info, context.state_format):  # a free lock has no row, so it cannot be told from a new one

@@ -71,10 +71,10 @@ def list_classes(registry: ClassRegistry, rows: Rows, context: Context) -> list[
         found.append(
             {
                 "name": info.name if registry.is_the_only_one(stored) else info.full_name,
-                "is_built_in": info.is_built_in,
+                "is_built_in": info.is_battery,
                 "objects": len(Names(rows, stored.name)) if may_list else None,
-                # Later releases add methods to the built-in classes, and must give the same answer.
-                "methods": {} if info.is_built_in else _parameters_of(stored),
+                # Later releases add methods to the batteries, and must give the same answer.
+                "methods": {} if info.is_battery else _parameters_of(stored),
             }
         )
     return found
@@ -89,14 +89,14 @@ def describe_catalogue(registry: ClassRegistry, state_format: int) -> bytes:
     earlier versions, which the plan would report again."""
     catalogue = deepcopy(registry.catalogue)
     for stored in registry.classes.values() if state_format >= features.EXACT_TYPE_SCHEMAS else ():
-        for name, declared in () if stored.info.is_built_in else stored.info.types.items():
+        for name, declared in () if stored.info.is_battery else stored.info.types.items():
             catalogue.classes[stored.name].annotations[name][-1].schema = type_schema_of(declared, stored.info.classes)
     return write_catalogue(catalogue)
 
 
 def describe_classes(registry: ClassRegistry, state_format: int) -> dict[str, Any]:
-    """Describe the user's classes. The built-in ones are left out, because they differ between releases."""
-    own = [stored for _, stored in sorted(registry.classes.items()) if not stored.info.is_built_in]
+    """Describe the user's classes. The batteries are left out, because they differ between releases."""
+    own = [stored for _, stored in sorted(registry.classes.items()) if not stored.info.is_battery]
     infos = {one.info.name if registry.is_the_only_one(one) else one.info.full_name: one.info for one in own}
     schemas: Schemas | Format5Schemas = Schemas(hides_excluded=registry.hides_excluded)
     if state_format < features.PLAIN_JSON:

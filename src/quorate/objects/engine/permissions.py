@@ -85,7 +85,7 @@ def names_caller(sources: Iterable[bytes]) -> bool:
 
 
 def shortcuts_of(cls: type) -> frozenset[str]:
-    """Return the calls that would get around the overrides in a subclass of a ready-made class: `*give back` undoes a
+    """Return the calls that would get around the overrides in a subclass of a battery: `*give back` undoes a
     `take`, `*wait` blocks an `acquire`, and an inherited `__setitem__` does what `set` does. Clients can do without."""
     bases = [base for base in cls.__mro__[1:] if base.__module__ == "quorate.batteries"]
     methods = {name: method.function for base in bases for name, method in class_info(base).methods.items()}

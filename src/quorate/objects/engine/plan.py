@@ -48,7 +48,7 @@ class Plan(NamedTuple):
 def plan_upgrade(before: Catalogue, infos: Mapping[str, ClassInfo], version: str, state_format: int) -> Plan:
     """Return the changes, warnings and objections for an upgrade to *infos*."""
     after, objections = updated(before, infos, version, state_format)
-    own = {after.name_of(info): info for info in infos.values() if not info.is_built_in}
+    own = {after.name_of(info): info for info in infos.values() if not info.is_battery}
     in_force = [name for name, one in before.classes.items() if one.declared and one.declared.version == before.version]
     changes = [f"{name}: class removed" for name in in_force if name not in own]
     warnings, losses, unreadable = unsupported_annotations(infos), misplaced(list(own.values())), list[str]()

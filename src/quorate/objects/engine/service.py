@@ -316,7 +316,7 @@ class ObjectsService(TableService):
             OUTPUT.write_traceback(surroundings, error)
             self.on_timer_failure(f"{timer.kind}.{timer.method} of {timer.name!r}", error)
         else:
-            if outgrows(self.table, rows, self.disk_headroom[0]) and not registry.classes[timer.kind].info.is_built_in:
+            if outgrows(self.table, rows, self.disk_headroom[0]) and not registry.classes[timer.kind].info.is_battery:
                 ticks.put_off(self, number, timer, context)
             else:
                 self.write(rows)
@@ -407,8 +407,8 @@ class ObjectsService(TableService):
 
     @property
     def sampled_classes(self) -> list[str]:
-        """Names of the classes to sample: the user's, or else the built-in ones."""
-        return [name for name, info in self.active.class_infos.items() if not info.is_built_in] or list(
+        """Names of the classes to sample: the user's, or else the batteries."""
+        return [name for name, info in self.active.class_infos.items() if not info.is_battery] or list(
             self.active.class_infos
         )
 

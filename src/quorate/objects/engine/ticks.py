@@ -82,7 +82,7 @@ def _suspend(
 ) -> None:
     """Postpone a timer. For a user's method, suspend all its timers until a new version, as many may be due."""
     stored, rows = registry.classes.get(timer.kind), ChangedRows(service.table)
-    if stored is not None and not stored.info.is_built_in:
+    if stored is not None and not stored.info.is_battery:
         timers.suspend(rows, timer)
     service.write(rows)
     put_off(service, number, timer, context)

@@ -193,7 +193,7 @@ def updated(
     catalogue: Catalogue, infos: Mapping[str, ClassInfo], version: str, state_format: int
 ) -> tuple[Catalogue, list[str]]:
     """Return the catalogue after activating *version*, and any reasons to refuse that upgrade."""
-    new, own = deepcopy(catalogue), [info for info in infos.values() if not info.is_built_in]
+    new, own = deepcopy(catalogue), [info for info in infos.values() if not info.is_battery]
     new.version, refuses_guesses = version, state_format < features.GUESSES_ONLY_WARN
     if state_format >= features.PORTABLE_ENVIRONMENT and version not in (catalogue.version, catalogue.lenient):
         new.is_portable, new.has_agreed_values = True, state_format >= features.AGREED_VALUES
@@ -244,8 +244,8 @@ def _with_signature(names: list[str], earlier: list[list[str]]) -> list[list[str
     return [names, *moved[:1], *(one for one in earlier if len(one) != len(names))]
 
 
-def history_of_built_in(info: ClassInfo) -> History:
-    """Return a history for a built-in class, which has no versions."""
+def history_of_battery(info: ClassInfo) -> History:
+    """Return a history for a battery, which has no versions."""
     history = History(info.module)
     _note_containers(history, info, is_of_format_2=True)
     return history

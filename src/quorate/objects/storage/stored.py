@@ -178,7 +178,7 @@ class StoredClass:
     is_lenient: bool = False
     is_migrating: bool = False
     is_neutral: bool = False
-    """Whether the class treats values as opaque, as built-in classes do."""
+    """Whether the class treats values as opaque, as batteries do."""
     version: str = ""
     step: int = 0
     """Number of annotation changes up to this code version."""
