@@ -11,7 +11,6 @@ from __future__ import annotations
 import ast
 import inspect
 import re
-import textwrap
 from collections.abc import Iterator
 from copy import deepcopy
 from functools import cache
@@ -38,10 +37,11 @@ Every read is, and so is `Lock.release`. `Counter.add` and `Queue.put` are not. 
 every call of a replicated class is safe to retry.
 
 A call that you cancel, or interrupt with Ctrl-C, is like one that timed out.
+Each error below says whether the call was executed, and whether it is safe to retry.
 """
 SECTIONS: Final = {
     "Connecting": ("connect_sync", "connect", "timeout", "once", "Client", "AsyncClient", "call", "aio"),
-    "Ready-made classes": (
+    "Batteries": (
         *("Lock", "Semaphore", "batteries.Grant", "blocking.Leased", "blocking.Held", "Election", "batteries.Leader"),
         *("Queue", "batteries.Taken", "Dict", "Set", "Counter"),
     ),
@@ -70,7 +70,8 @@ SECTIONS: Final = {
 }
 """The errors are not listed: they are found by their base class."""
 NOTES: Final = {
-    "Ready-made classes": 'Open one by its class and a name: `lock = cluster.open(quorate.Lock, "report")`. Every '
+    "Batteries": "These replicated classes come with Quorate. "
+    'Open one by its class and a name: `lock = cluster.open(quorate.Lock, "report")`. Every '
     "service with replicated classes has them, and `quorate up --service objects` serves them alone. Each call is "
     "atomic. Leases and timeouts expire by the agreed time of the replicas, so the clocks of the clients do not matter."
 }
@@ -130,7 +131,8 @@ WITH_CONSTRUCTOR: Final = (
     "files.client.AsyncFiles",
 )
 """The classes whose constructor is shown."""
-WIDTH: Final = 120
+SAME_MEMBERS: Final = {"StoreService": "TableService"}
+"""For a class, an earlier one whose descriptions of equal members are not repeated."""
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -259,18 +261,11 @@ def signature_of(module: str, name: str, node: ast.stmt) -> str:
     arguments.kw_defaults = [default and value_of(module, default) for default in arguments.kw_defaults]
     is_awaited = isinstance(node, ast.AsyncFunctionDef) and not returns.startswith("Async")
     result = "" if node.name == "__init__" else f" -> {returns}"
-    text = f"{'async ' * is_awaited}{name}({ast.unparse(arguments).replace('=', ' = ')}){result}"
+    text = f"{'async ' * is_awaited}{name}({ast.unparse(arguments)}){result}"
     return re.sub(r"\b_(?=[A-Z])", "", text)  # type variables are private
 
 
 # --------------------------------------------------------------------------------------------------------- the page
-
-
-def filled(paragraph: str, indent: str = "") -> str:
-    """A paragraph in lines. Code in backticks stays on one."""
-    unbroken = re.sub(r"`[^`]*`", lambda code: code[0].replace(" ", "\0"), paragraph)
-    lines = textwrap.wrap(unbroken, WIDTH - len(indent), break_long_words=False, break_on_hyphens=False)
-    return "\n".join(indent + line.replace("\0", " ") for line in lines)
 
 
 def entry(name: str) -> Iterator[str]:
@@ -278,11 +273,11 @@ def entry(name: str) -> Iterator[str]:
     module, node = public(name)
     yield f"### {node.name}"
     if isinstance(node, Function):
-        yield f"```python\n{signature_of(module, node.name, node)}\n```"
+        yield f"`{signature_of(module, node.name, node)}`"
     elif name in WITH_CONSTRUCTOR:
         constructor = next(member for member in node.body if name_of(member) == "__init__")
-        yield f"```python\n{signature_of(module, node.name, constructor)}\n```"
-    yield from map(filled, paragraphs_of(name, ast.get_docstring(node)))
+        yield f"`{signature_of(module, node.name, constructor)}`"
+    yield from paragraphs_of(name, ast.get_docstring(node))
     if "." in name:
         yield f"It is in `{module}`."
     yield from list_of_members(name)
@@ -296,24 +291,33 @@ def list_of_members(name: str) -> Iterator[str]:
         by_name = {name_of(member): (member, docstring) for member, docstring in members}
         members = [by_name.pop(one) for one in EVERYDAY]
         members += by_name.values()
+    earlier = members_of(public(SAME_MEMBERS[name]).node) if name in SAME_MEMBERS else ()
+    described = {(name_of(member), docstring) for member, docstring in earlier}
+    items, repeated = [], []
     for index, (member, docstring) in enumerate(members):
         if name in ADVANCED and index == len(EVERYDAY):
-            yield ADVANCED[name]
+            items.append(f"\n{ADVANCED[name]}\n")
+        if (name_of(member), docstring) in described:
+            repeated.append(f"`{name_of(member)}`")
+            continue
         only_reads = "quorate.reads" in map(ast.unparse, getattr(member, "decorator_list", ()))
-        yield f"- `{signature_of(module, name_of(member), member)}`{' (read-only)' * only_reads}"
-        yield from (filled(text, "  ") for text in paragraphs_of(f"{name}.{name_of(member)}", docstring))
+        text = " ".join(paragraphs_of(f"{name}.{name_of(member)}", docstring))
+        items.append(f"- `{signature_of(module, name_of(member), member)}`{' (read-only)' * only_reads}: {text}")
+    if repeated:
+        items.append(f"- {', '.join(repeated)}: As in `{SAME_MEMBERS[name]}`.")
+    if items:
+        yield "\n".join(items)
 
 
 def section_of_errors() -> Iterator[str]:
     """The blocks that say what each error means for a retry."""
     yield from ("## Errors", "### Which errors are safe to retry", RETRIES.strip())
     for name in errors():
-        answers = (f"  - {question}: {answer}" for question, answer in zip(QUESTIONS, explain(name)[1], strict=True))
-        yield "\n".join([f"- [`{name}`](#{name.lower()})", *answers])
-    for name in errors():
+        description, answers = explain(name)
+        bases = " and ".join(f"`{ast.unparse(base)}`" for base in public(name).node.bases)
         yield f"### {name}"
-        yield f"```python\nclass {name}({', '.join(map(ast.unparse, public(name).node.bases))})\n```"
-        yield from map(filled, explain(name)[0])
+        yield " ".join([*description, f"It derives from {bases}."])
+        yield "\n".join(f"- {question}: {answer}" for question, answer in zip(QUESTIONS, answers, strict=True))
         yield from list_of_members(name)
 
 
@@ -323,13 +327,10 @@ def page() -> str:
     for name in ast.literal_eval(public("__all__").node.value):
         if not any(name in names for names in sections.values()):
             raise Undocumented(f"quorate.{name} is in no section: add it to SECTIONS")
-    contents = ["| Section | Names |", "|---|---|"]
-    for title, names in sections.items():
-        links = [f"[`{last}`](#{last.lower()})" for last in (name.rpartition(".")[2] for name in names)]
-        contents.append(f"| [{title}](#{title.lower().replace(' ', '-')}) | {', '.join(links)} |")
-    blocks = [INTRODUCTION.strip(), "\n".join(contents)]
+    contents = ", ".join(f"[{title}](#{title.lower().replace(' ', '-')})" for title in sections)
+    blocks = [INTRODUCTION.strip(), f"Sections: {contents}."]
     for title, names in SECTIONS.items():
-        blocks += [f"## {title}", *([filled(NOTES[title])] if title in NOTES else [])]
+        blocks += [f"## {title}", *([NOTES[title]] if title in NOTES else [])]
         blocks += [block for name in names for block in entry(name)]
     return "\n\n".join([*blocks, *section_of_errors()]) + "\n"
 

@@ -107,8 +107,8 @@ def page() -> str:
     for title, events in groups.items():
         lines.append(f"## {title}\n")
         for code, (meaning, *remedy) in events.items():
-            lines.append(f"- `{code}` ({' or '.join(sorted(levels[code]))}): {meaning}")
-            lines += [f"  - Action: {text}" for text in remedy]
+            actions = "".join(f" Action: {text}" for text in remedy)
+            lines.append(f"- `{code}` ({' or '.join(sorted(levels[code]))}): {meaning}{actions}")
         lines.append("")
     return "\n".join(lines)
 

@@ -5,6 +5,11 @@ A test compares them with the source, so run this after a change of a command's 
 
 from __future__ import annotations
 
+import inspect
+import re
+import textwrap
+from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,21 +21,27 @@ from quorate.config import SETTING_CLASSES, SETTING_COMMENTS, Settings, new_sett
 from quorate.exit_codes import ExitCode
 
 FOLDER: Final = Path(__file__).resolve().parents[1] / "docs" / "reference"
-WIDTH: Final = 100
+SHARED_BY: Final = 3
+"""An option that this many commands have alike is described once."""
 
 _COMMANDS: Final = """# Commands
 
-What `quorate COMMAND --help` prints, for every command. Many take `--json`, for programs.
+Every command, with what `quorate COMMAND --help` says of it. Many take `--json`, for programs.
 
 | exit code | |
 |---|---|
 """
 
+_SHARED: Final = """## Shared options
+
+Each command lists its own options, and then, after "Also", those that it has of these.
+"""
+
 _SETTINGS: Final = """# Settings
 
 They are in `cluster.toml` under `[settings]`. The table has the defaults of a new cluster. A missing line means the
-default, except that `call_cpu_ms` is then 0,
-and `early_proposals` is `false`, as in a new cluster without `sync`. Names that end in `_ms` are
+default, except that `call_cpu_ms` is then 0, and `early_proposals` is `false`, as in a new cluster without `sync`.
+Names that end in `_ms` are
 milliseconds, those that end in `_bytes_max` bytes. [`quorate settings`](../operations/members.md#settings) changes all
 but `durability` and `transport` while the cluster runs. The class of a setting says
 [how to change it by hand](reconfiguration.md#changing-settings-offline):
@@ -47,23 +58,75 @@ but `durability` and `transport` while the cluster runs. The class of a setting 
 
 def commands() -> str:
     """The page of all commands."""
-    context = click.Context(cli)
+    root = click.Context(cli)
+    groups = {
+        title: [found for name in names for found in _tree(cli.get_command(root, name), f"quorate {name}")]
+        for title, names in GROUPS.items()
+    }
+    uses = Counter(option for contexts in groups.values() for context in contexts for option in _options(context))
+    shared: dict[str, str] = {}
+    for (flag, text), count in uses.most_common():
+        if count >= SHARED_BY:
+            shared.setdefault(flag, text)
     page = [_COMMANDS + "".join(f"| {code} | {code.meaning} |\n" for code in ExitCode)]
-    for title, names in GROUPS.items():
+    page += [_SHARED, "".join(_item(flag, shared[flag]) for flag in sorted(shared))]
+    for title, contexts in groups.items():
         page.append(f"## {title}\n")
-        page += [_help(command, f"quorate {name}") for name in names if (command := cli.get_command(context, name))]
+        page += [block for context in contexts for block in _entry(context, shared)]
     return "\n".join(page)
 
 
-def _help(command: click.Command, name: str) -> str:
-    """The help of a command, and of those below it."""
-    context = click.Context(command, info_name=name, max_content_width=WIDTH, terminal_width=WIDTH)
-    text = "\n".join(line.rstrip() for line in command.get_help(context).splitlines())
-    own = f"### {name}\n\n```text\n{text}\n```\n"
-    if not isinstance(command, click.Group):
-        return own
-    below = {part: command.get_command(context, part) for part in command.commands or command.list_commands(context)}
-    return "\n".join([own, *(_help(found, f"{name} {part}") for part, found in below.items() if found)])
+def _tree(command: click.Command | None, name: str) -> Iterator[click.Context]:
+    """The context of a command, and those of the commands below it."""
+    assert command is not None, name
+    context = click.Context(command, info_name=name)
+    yield context
+    if isinstance(command, click.Group):
+        for part in command.commands or command.list_commands(context):
+            yield from _tree(command.get_command(context, part), f"{name} {part}")
+
+
+def _options(context: click.Context) -> list[tuple[str, str]]:
+    """Each option as it is typed, with its help."""
+    options = (option for option in context.command.params if isinstance(option, click.Option))
+    records = filter(None, (option.get_help_record(context) for option in options))
+    return [(re.sub(r"(FLOAT|INTEGER)( RANGE)?$", "N", flag), " ".join(text.split())) for flag, text in records]
+
+
+def _item(flag: str, text: str) -> str:
+    return f"- `{flag}`: {_escaped(text)}\n"
+
+
+def _escaped(text: str) -> str:
+    """Plain text as Markdown. Code in backticks stays as it is."""
+    return re.sub(r"(`[^`]*`)|([*\\]|(?<!\w)_)|<(?=[A-Za-z])", _escape, text)
+
+
+def _escape(found: re.Match[str]) -> str:
+    return found[1] or (f"\\{found[2]}" if found[2] else "&lt;")
+
+
+def _entry(context: click.Context, shared: dict[str, str]) -> Iterator[str]:
+    """The blocks that describe a command. Of a shared option they have only the name."""
+    command, name = context.command, context.info_name
+    yield f"### {name}\n"
+    arguments = [piece for piece in command.collect_usage_pieces(context) if piece != "[OPTIONS]"]
+    if arguments and not isinstance(command, click.Group):
+        yield f"Arguments: `{' '.join(arguments)}`\n"
+    for paragraph in inspect.cleandoc(command.help or "").partition("\f")[0].split("\n\n"):
+        if example := re.fullmatch(r"(?:\x08\n)?Examples?: +(.*)", paragraph.strip(), re.DOTALL):
+            if not isinstance(command, click.Group):  # its commands have their own
+                yield "".join(f"    {line.strip()}\n" for line in example[1].splitlines())
+        elif paragraph.startswith("\b"):
+            yield textwrap.indent(re.sub(r"(?m)^ {4,}", "  ", paragraph.lstrip("\b\n")), "    ") + "\n"
+        else:
+            yield _escaped(" ".join(paragraph.split())) + "\n"
+    options = _options(context)
+    lines = [_item(flag, text) for flag, text in options if shared.get(flag) != text]
+    if others := [f"`{flag.split()[0].rstrip(',')}`" for flag, text in options if shared.get(flag) == text]:
+        lines.append(f"- Also {', '.join(others)}\n")
+    if lines:
+        yield "".join(lines)
 
 
 def settings() -> str:

@@ -43,7 +43,7 @@ def test_everyday_methods_come_before_those_for_gateways() -> None:
     assert "- `submit_all(" in advanced
 
 
-def test_every_error_that_a_client_makes_is_in_the_table_of_retries() -> None:
+def test_every_error_that_a_client_makes_says_whether_to_retry() -> None:
     source = "".join(
         path.read_text() for part in ("client", "objects") for path in (ROOT / "src" / "quorate" / part).glob("*.py")
     )
@@ -54,7 +54,7 @@ def test_every_error_that_a_client_makes_is_in_the_table_of_retries() -> None:
     }
     assert "RequestTimeout" in made
     assert made <= exported
-    assert set(re.findall(r"^- \[`(\w+)`\]", section("Which errors are safe to retry"), re.MULTILINE)) == exported
+    assert [name for name in exported if "\n- Safe to retry: " not in section(name)] == []
 
 
 @pytest.mark.parametrize(
