@@ -60,8 +60,8 @@ def test_every_error_that_a_client_makes_says_whether_to_retry() -> None:
 @pytest.mark.parametrize(
     ("file", "old", "new", "complaint"),
     [
-        ("batteries.py", '"""The total."""', "", "Counter.value has no docstring"),
-        ("batteries.py", '"""The item itself."""', "", "Taken.item has no docstring"),
+        ("batteries/__init__.py", '"""The total."""', "", "Counter.value has no docstring"),
+        ("batteries/__init__.py", '"""The item itself."""', "", "Taken.item has no docstring"),
         ("errors.py", "Executed: No.\n", "No.\n", "the docstring of RequestNotSent"),
         ("__init__.py", '"aio",\n', '"aio", "other",\n', "quorate.other is in no section"),
     ],
