@@ -33,14 +33,14 @@ PYTHON = {
 
 SAME_NAME = {
     "framing": {"net.framing": "PREFIX_BYTES"},
-    "journal/sectors": {"storage.sectors": "SECTOR"},
-    "journal/segments": {"storage.segments": "SPARE_SEGMENTS SEGMENTS_KEPT OVERSIZED_CHECKPOINTS"},
-    "journal/votes": {"storage.placed_records": "_GROUP_BYTES _ARRAY_BYTES"},
+    "journal/sectors": {"persistence.sectors": "SECTOR"},
+    "journal/segments": {"persistence.segments": "SPARE_SEGMENTS SEGMENTS_KEPT OVERSIZED_CHECKPOINTS"},
+    "journal/votes": {"persistence.placed_records": "_GROUP_BYTES _ARRAY_BYTES"},
     "lib": {"native": "INTERFACE"},
     "links/cipher": {"net.cipher": "KEY_BYTES TAG_BYTES PLAIN_BYTES_MAX RECORDS_PER_KEY _REKEY_NONCE"},
     "objects/outcomes": {
-        "objects.idempotency": "KEY_LENGTH_MAX KEEP_SECONDS KEEP_SECONDS_MAX",
-        "objects.outcomes": "OVERHEAD_BYTES _HASH_BYTES _LISTS_PER_RETENTION _OUTCOME _USAGE _LIST",
+        "objects.proxy.idempotency": "KEY_LENGTH_MAX KEEP_SECONDS KEEP_SECONDS_MAX",
+        "objects.engine.outcomes": "OVERHEAD_BYTES _HASH_BYTES _LISTS_PER_RETENTION _OUTCOME _USAGE _LIST",
     },
     "operations": {"net.alarm": "MICROSECONDS", "client.waiting": "_TIMEOUT_SECONDS_MAX"},
     "redis/commands": {"redis.engine.reply": "OK"},
@@ -122,8 +122,10 @@ EXPECTED = {
     "journal/sectors:HEADER": sectors._HEADER.size,
     "journal/writer:LEISURE": timedelta(seconds=value_of("runtime.disk.disk_writer.ASYNC_SECONDS")),
     "mailbox:EXECUTED": protocol.Outcome.EXECUTED,
-    "objects/mod:ONE_CALL": [*value_of("objects.calls.encode_plain")([value_of("objects.calls.WITH_TYPES"), 0])[:-1]],
-    "objects/outcomes:KEYED": value_of("objects.idempotency.KEYED") + b"\x93",
+    "objects/mod:ONE_CALL": [
+        *value_of("objects.wire.calls.encode_plain")([value_of("objects.wire.calls.WITH_TYPES"), 0])[:-1]
+    ],
+    "objects/outcomes:KEYED": value_of("objects.proxy.idempotency.KEYED") + b"\x93",
     "redis/service:PREFIXES": Context._fields.index("prefixes"),
     "redis/service:STATE_FORMAT": Context._fields.index("state_format"),
     "redis/service:TIME": Context._fields.index("time"),
