@@ -20,12 +20,13 @@ DEBIAN_PYTHON := 3.13
 NEWEST_PYTHON := 3.15
 ON_OTHER_PYTHONS := tests/messages/test_codec.py tests/paper/test_4_2_normal_case.py tests/core/test_guard.py \
   tests/core/test_compiled_nesting.py tests/client/test_sync.py tests/end_to_end/test_watch.py tests/repository/test_api_reference.py
-SOME_OBJECTS := $(patsubst %,tests/objects/%.py,test_objects test_direct_calls test_direct_path test_containers values/test_annotations \
-  code/test_agreed_values code/test_versions test_second_steps test_portable_frames)
+OBJECTS := $(addprefix tests/,objects batteries locks testing legacy/objects)
+SOME_OBJECTS := $(patsubst %,tests/objects/%.py,test_objects engine/test_direct_calls engine/test_direct_path containers/test_map_and_log \
+  values/test_annotations determinism/test_agreed_values code/test_versions like_python/test_common_idioms wire/test_portable_frames)
 # Cheap tests of the other dependencies. `make random-scripts` runs the lowest lupa.
 WITH_LOWEST_VERSIONS := $(patsubst %,tests/%.py,cli/test_commands monitor/test_endpoint monitor/test_status store/test_tree \
   redis/gateway/test_reading)
-ALL_OBJECTS := tests/objects --ignore tests/objects/test_types.py \
+ALL_OBJECTS := $(OBJECTS) --ignore tests/objects/test_type_checking.py \
   --deselect tests/objects/code/test_imported_modules.py::test_a_backup_of_folders \
   --deselect tests/objects/like_python/test_generated_programs.py::test_a_fault_is_noticed
 COSTLY_OBJECTS := tests/objects/schema tests/objects/like_python/test_generated_programs.py
@@ -80,8 +81,8 @@ test-with-clusters:
 # Classes get new processes. Their tests search the heap for clocks to patch, and the simulator's tests leave a large one.
 test-without-clusters: WORKERS = $$(($(CORES) < 4 ? $(CORES) : 4))
 test-without-clusters:
-	$(PYTEST) --tier full -m 'not processes' --durations 10 --ignore tests/objects
-	$(PYTEST) --tier full -m 'not processes' --durations 10 tests/objects
+	$(PYTEST) --tier full -m 'not processes' --durations 10 $(addprefix --ignore ,$(OBJECTS))
+	$(PYTEST) --tier full -m 'not processes' --durations 10 $(OBJECTS)
 
 test-without-native:
 	QUORATE_NATIVE=0 $(BIN)/pytest -m 'not processes and not long' --quiet $(SHORT_IN_PYTHON) $(addprefix --ignore ,$(LONG_IN_PYTHON))

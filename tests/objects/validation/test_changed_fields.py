@@ -14,7 +14,7 @@ import pydantic
 import pytest
 
 import quorate
-from objects.test_declared_checks import DAY, HEAD, TOMORROW, YESTERDAY, replica_of
+from objects.validation.test_constraints import DAY, HEAD, TOMORROW, YESTERDAY, replica_of
 from quorate.objects.validation.judged import watch_constructor
 from support.objects.replica import call_json
 

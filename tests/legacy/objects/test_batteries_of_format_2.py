@@ -3,7 +3,7 @@
 import pytest
 
 import quorate
-from objects.recorded_calls import record
+from legacy.objects.recorded_calls import record
 from quorate.messages.access import STATE_FORMAT
 from quorate.testing import LocalCluster
 from support.objects.old_client import fall_back_to_untyped

@@ -1,4 +1,4 @@
-"""Clusters, data and clients from before state format 3, as commit af37676 has them (`objects.shop`)."""
+"""Clusters, data and clients from before state format 3, as commit af37676 has them (`legacy.objects.shop`)."""
 
 import dataclasses
 import enum
@@ -19,7 +19,7 @@ import msgspec
 import pytest
 
 import quorate
-from objects import shop
+from legacy.objects import shop
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects.declaration.classes import class_info

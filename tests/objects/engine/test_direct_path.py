@@ -16,7 +16,7 @@ import msgspec
 import pytest
 
 import quorate
-from objects.test_declared_checks import replica_of
+from objects.validation.test_constraints import replica_of
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
 from quorate.objects.declaration.classes import class_info

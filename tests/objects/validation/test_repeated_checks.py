@@ -13,7 +13,7 @@ import pydantic
 import pytest
 
 import quorate
-from objects.test_declared_checks import TOMORROW, YESTERDAY, replica_of
+from objects.validation.test_constraints import TOMORROW, YESTERDAY, replica_of
 from quorate.objects.validation.judged import watch_constructor
 
 
