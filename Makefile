@@ -14,12 +14,12 @@ WORKERS = $$(($(CORES) < 4 ? $(CORES) + 1 : 5))
 PYTEST = $(BIN)/pytest --quiet --numprocesses $(WORKERS) --dist loadgroup --no-loadscope-reorder
 IN_PYTHON := $(addprefix tests/,messages state folders runtime redis/gateway cli/test_gateway_command.py cli/test_gateway_tls.py)
 SHORT_IN_PYTHON := $(IN_PYTHON) tests/redis/engine/test_service.py
-TESTS_IN_PYTHON := $(IN_PYTHON) $(addprefix tests/,services redis/engine redis/migration auth client)
+TESTS_IN_PYTHON := $(IN_PYTHON) $(addprefix tests/,services redis/engine legacy/redis/test_format_1.py redis/migration auth client)
 LONG_IN_PYTHON := $(patsubst %,tests/%.py,runtime/disk/test_changed_settings $(addprefix redis/gateway/test_,clients waiting))
 DEBIAN_PYTHON := 3.13
 NEWEST_PYTHON := 3.15
 ON_OTHER_PYTHONS := tests/messages/test_codec.py tests/paper/test_4_2_normal_case.py tests/core/test_guard.py \
-  tests/core/test_compiled_nesting.py tests/client/test_sync.py tests/end_to_end/test_watch.py tests/repository/test_api_reference.py
+  tests/core/test_compiled_nesting.py tests/client/test_sync.py tests/end_to_end/objects/test_watch.py tests/repository/test_api_reference.py
 OBJECTS := $(addprefix tests/,objects batteries locks testing legacy/objects)
 SOME_OBJECTS := $(patsubst %,tests/objects/%.py,test_objects engine/test_direct_calls engine/test_direct_path containers/test_map_and_log \
   values/test_annotations determinism/test_agreed_values code/test_versions like_python/test_common_idioms wire/test_portable_frames)
@@ -107,8 +107,8 @@ PART = --tier long --part $(COMMIT)
 if_in_part = ! $(BIN)/pytest $(PART) --collect-only $(1) >/dev/null || $(MAKE) --no-print-directory $(2)
 test-long-part: $(FOR_TESTS) native-checked $(GENERATORS)/.python  ## The twentieth of the long tests that the commit's hash chooses; COMMIT=HASH takes that of another.
 	@echo "to repeat this part of the long tests: make test-long-part COMMIT=$(COMMIT)"
-	@$(call if_in_part,tests/end_to_end/test_http_clients.py,$(GENERATORS)/.others)
-	@$(call if_in_part,tests/end_to_end/test_alerts.py tests/monitor/test_deploy.py,packages-for-deploy)
+	@$(call if_in_part,tests/http/test_clients.py,$(GENERATORS)/.others)
+	@$(call if_in_part,tests/end_to_end/operations/test_alerts.py tests/monitor/test_deploy.py,packages-for-deploy)
 	$(PYTEST) $(PART) --durations 5 $(ARGS)
 
 test-other-pythons: $(FOR_TESTS) native-checked  ## Classes, rules and the client on the versions of Python that CI leaves out.
@@ -183,7 +183,7 @@ rolling-upgrade: $(VENV)/.installed native  ## Upgrade a cluster of an earlier c
 
 .PHONY: http-clients
 http-clients: $(FOR_TESTS) native $(GENERATORS)/.others  ## Clients in Python, TypeScript, Java and Go against the HTTP gateway behind nginx, and schemathesis.
-	$(BIN)/pytest tests/end_to_end/test_http_clients.py $(ARGS)
+	$(BIN)/pytest tests/http/test_clients.py $(ARGS)
 
 # The generators of OpenAPI clients. Those in Python have their own environment, as they need other versions than the lock's.
 $(GENERATORS)/.python: | $(BIN)/python
@@ -224,7 +224,7 @@ build/kubernetes/bin/kubectl:
 
 .PHONY: sites-check
 sites-check: $(VENV)/.installed-for-development native-checked packages-for-deploy  ## As root: four replicas in network namespaces with delays; faults, their alerts in Prometheus, and a rolling restart.
-	$(BIN)/pytest tests/end_to_end/test_alerts.py $(ARGS)
+	$(BIN)/pytest tests/end_to_end/operations/test_alerts.py $(ARGS)
 
 # Others' tests of file systems: from the PATH, or else built into the virtual environment.
 with_judge = export PATH="$$PATH:$(abspath $(VENV))/judges/bin"; \

@@ -8,6 +8,7 @@ from functools import partial
 import pytest
 
 from core import (
+    test_amplification,
     test_busy_replicas,
     test_guard,
     test_hand_over,
@@ -15,7 +16,6 @@ from core import (
     test_large_results,
     test_lying_primaries,
     test_one_client_alone,
-    test_small_causes,
 )
 from lab.small_worlds import test_stuck_vote
 from mutants.mutation import mutated
@@ -24,9 +24,9 @@ from paper import test_4_6_time_and_seed, test_early_proposals, test_state_trans
 from quorate.core.replica import Replica
 
 OWN_TESTS: dict[str, Callable[[], None]] = {
-    "any number of the largest batches is held": test_small_causes.test_pp_6_large_batches_far_ahead_are_not_held,
+    "any number of the largest batches is held": test_amplification.test_pp_6_large_batches_far_ahead_are_not_held,
     "requests that come apart from their proposal do not count": (
-        test_small_causes.test_pp_6_requests_that_come_apart_from_their_proposals_count_too
+        test_amplification.test_pp_6_requests_that_come_apart_from_their_proposals_count_too
     ),
     "large requests that the primary did not get count against it": partial(
         test_one_client_alone.test_sep_4_large_requests_to_the_backups_alone_end_no_view, has_company=False
@@ -35,16 +35,16 @@ OWN_TESTS: dict[str, Callable[[], None]] = {
         test_lying_primaries.test_fetch_3_a_batch_that_was_not_proposed_here_is_fetched_from_who_says_that_it_is_decided
     ),
     "a NEW-VIEW that waits is examined again and again": lambda: with_patches(
-        test_small_causes.test_nv_4_a_new_view_that_waits_for_its_checkpoint_is_examined_once, how="mac"
+        test_amplification.test_nv_4_a_new_view_that_waits_for_its_checkpoint_is_examined_once, how="mac"
     ),
     "nulls that a liar claims are kept": partial(
-        test_small_causes.test_nv_b_a_liar_does_not_make_a_view_begin_with_a_window_of_nulls, is_old=False
+        test_amplification.test_nv_b_a_liar_does_not_make_a_view_begin_with_a_window_of_nulls, is_old=False
     ),
     "the first claim of a sender stays": partial(
-        test_small_causes.test_dec_2_a_claim_from_before_a_recovery_does_not_outlive_it, how="signature"
+        test_amplification.test_dec_2_a_claim_from_before_a_recovery_does_not_outlive_it, how="signature"
     ),
     "replies are repeated as often as anybody likes": (
-        test_small_causes.test_req_4_what_is_asked_again_and_again_is_answered_now_and_then
+        test_amplification.test_req_4_what_is_asked_again_and_again_is_answered_now_and_then
     ),
     "large results stand in every checkpoint": partial(
         test_large_results.test_req_5_one_client_does_not_fill_the_replicated_tables, state_format=2
