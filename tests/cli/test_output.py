@@ -7,7 +7,6 @@ import json
 import pytest
 
 from quorate.cli.common import output
-from quorate.text.wording import counted
 
 
 @pytest.mark.parametrize(
@@ -41,15 +40,6 @@ def test_no_line_of_a_table_ends_with_spaces(capsys: pytest.CaptureFixture[str])
     lines = capsys.readouterr().out.split("\n")
     assert lines == [line.rstrip() for line in lines]
     assert lines[-2] == "longer  1      long"
-
-
-def test_one_is_not_many() -> None:
-    assert [counted(count, "seed") for count in (0, 1, 2, 2000)] == [
-        "0 seeds",
-        "1 seed",
-        "2 seeds",
-        "2,000 seeds",
-    ]
 
 
 @pytest.mark.parametrize(

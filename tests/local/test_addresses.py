@@ -13,7 +13,6 @@ import pytest
 from quorate.errors import ConfigurationError
 from quorate.local import addresses
 from quorate.local.addresses import LOOPBACK, free_ports, hold, why_not_free
-from quorate.text.address import Address
 
 
 def test_free_ports_are_distinct_and_free() -> None:
@@ -68,18 +67,3 @@ def test_a_probe_that_is_kept_takes_the_port_however_its_host_is_written(host):
 
 def test_an_address_of_another_machine_is_told() -> None:
     assert why_not_free("192.0.2.1", 6379).text == "Cannot assign requested address"
-
-
-@pytest.mark.parametrize(
-    ("text", "address"),
-    [("127.0.0.1:6379", ("127.0.0.1", 6379)), ("[::1]:1", ("::1", 1)), ("localhost:65535", ("localhost", 65535))],
-)
-def test_an_address_is_read(text: str, address: tuple[str, int]) -> None:
-    assert Address.parse(text, "--redis") == address
-    assert f"{Address(*address)}" == text
-
-
-@pytest.mark.parametrize("text", ["", "6379", ":6379", "host", "host:", "host:0", "host:65536", "host:x"])
-def test_what_is_no_address_is_refused_with_the_option(text: str) -> None:
-    with pytest.raises(ConfigurationError, match=r"--redis .*expected HOST:PORT"):
-        Address.parse(text, "--redis")
