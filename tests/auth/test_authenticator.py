@@ -17,7 +17,7 @@ from quorate.auth.authenticator import (
     Scheme,
     policy_of,
 )
-from quorate.auth.keys import Half, KeyPair, PublicKey, session_key
+from quorate.auth.keys import KeyPair, KeyShare, PublicKey, session_key
 from quorate.config import ClusterConfiguration, Settings
 from quorate.errors import AuthenticationFailed, ConfigurationError, MalformedMessage, QuorateError
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode, encode_envelope
@@ -385,15 +385,15 @@ def test_sealing_for_one_needs_a_receiver() -> None:
 
 @pytest.mark.parametrize("mode", [MACS, PAPER], ids=["macs", "paper"])
 def test_a_refresh_changes_all_keys_that_a_replica_shares_with_replicas(mode: Settings) -> None:
-    """Both ways, at once; its peers go by the new ones once they know its half, and nobody by the old ones."""
+    """Both ways, at once; its peers go by the new ones once they know its key share, and nobody by the old ones."""
     configuration = configuration_of(4, mode)
     one, two, three = (replica(number, configuration) for number in (1, 2, 3))
     to_one, from_one = two.seal(Commit(0, 1, D, 2)), one.seal(Commit(0, 1, D, 1))
-    half = one.refresh(bytes([7]) * 32)
+    key_share = one.refresh(bytes([7]) * 32)
     assert refuses(one, to_one)
     assert not refuses(two, from_one)
     assert refuses(two, one.seal(Commit(0, 1, D, 1)))
-    two.learn(1, half)
+    two.learn(1, key_share)
     assert refuses(two, from_one)
     assert not refuses(two, one.seal(Commit(0, 1, D, 1)))
     assert not refuses(one, two.seal(Commit(0, 1, D, 2)))
@@ -404,7 +404,7 @@ def test_a_refresh_changes_all_keys_that_a_replica_shares_with_replicas(mode: Se
 
 
 def test_equal_secrets_give_equal_keys_and_others_others() -> None:
-    """The keys follow from the half, so the simulator's bytes follow from its seed."""
+    """The keys follow from the key share, so the simulator's bytes follow from its seed."""
     configuration = configuration_of(4)
 
     def sealed(secret: bytes) -> bytes:
@@ -415,7 +415,7 @@ def test_equal_secrets_give_equal_keys_and_others_others() -> None:
     assert sealed(bytes([7]) * 32) == sealed(bytes([7]) * 32) != sealed(bytes([8]) * 32)
 
 
-def test_a_half_from_which_nothing_follows_leaves_the_keys_as_they_were() -> None:
+def test_a_key_share_from_which_nothing_follows_leaves_the_keys_as_they_were() -> None:
     """X25519 with a point of low order agrees on nothing secret."""
     configuration = configuration_of(4)
     one, two = replica(1, configuration), replica(2, configuration)
@@ -427,5 +427,5 @@ def test_a_half_from_which_nothing_follows_leaves_the_keys_as_they_were() -> Non
         assert not refuses(two, one.seal(Commit(0, 1, D, 1)))
 
 
-def test_a_half_shows_no_secret() -> None:
-    assert (bytes([7]) * 32).hex() not in repr(Half(bytes([7]) * 32))
+def test_a_key_share_shows_no_secret() -> None:
+    assert (bytes([7]) * 32).hex() not in repr(KeyShare(bytes([7]) * 32))

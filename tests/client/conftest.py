@@ -69,8 +69,8 @@ class FakeReplica:
 
     async def start(self, port: int = 0) -> int:
         """Begin a life: with new session keys for clients, as replicas do."""
-        half = self._authenticator.greet_clients(secrets.token_bytes(32))
-        identity = Identity(self._key_pair, self._configuration, half=half)
+        key_share = self._authenticator.greet_clients(secrets.token_bytes(32))
+        identity = Identity(self._key_pair, self._configuration, half=key_share)
         self.listener = await listen("127.0.0.1", port, identity, self)
         return self.listener.port
 

@@ -34,7 +34,7 @@ def test_a_stolen_key_is_of_no_use_while_its_replica_cannot_be_reached(fake_clus
     run(scenario())
 
 
-def test_a_replica_may_go_back_to_a_version_that_names_no_half(fake_cluster, run):
+def test_a_replica_may_go_back_to_a_version_that_names_no_key_share(fake_cluster, run):
     async def scenario():
         async with fake_cluster() as cluster, connect(cluster.path) as client:
             assert await client.invoke(b"one") == b"done one"

@@ -6,7 +6,7 @@ from fuzz.source import Source
 from quorate import native
 from quorate.net.cipher import Cipher, InvalidRecord, LinkKeys
 from quorate.net.framing import frame
-from quorate.net.handshake import SHARE_BYTES, Handshake, HandshakeRefused, Role
+from quorate.net.handshake import EPHEMERAL_BYTES, Handshake, HandshakeRefused, Role
 from support.net.members import members_of
 from support.net.native_end import NativeEnd
 
@@ -29,7 +29,7 @@ def edited_handshake(data: bytes) -> None:
 
     def run(edit):
         identities = members.client, members.identity(0)
-        sides = [Handshake(identities[role], role, bytes([role + 1]) * SHARE_BYTES) for role in Role]
+        sides = [Handshake(identities[role], role, bytes([role + 1]) * EPHEMERAL_BYTES) for role in Role]
         on_the_way = [side.hello for side in sides]
         waiting = dict(enumerate(sides))
         for _ in range(2):

@@ -30,7 +30,7 @@ from quorate.messages.codec import (
 from quorate.messages.protocol import Batch, Commit, Prepare, PrePrepare, Reply, Request
 from quorate.messages.reads import ReadReply
 from quorate.net.framing import FrameBuffer, FrameTooLarge, frame
-from quorate.net.handshake import HELLO_BYTES, PROOF_BYTES, SHARE_BYTES, Handshake, HandshakeRefused, Role
+from quorate.net.handshake import EPHEMERAL_BYTES, HELLO_BYTES, PROOF_BYTES, Handshake, HandshakeRefused, Role
 from support.core.group import Group
 
 GROUPS = [Group(4, Settings()), Group(4, Settings(replica_authentication="signature"))]
@@ -216,14 +216,14 @@ def handshake(data: bytes) -> None:
     members = members_of()
     source = Source(data)
     role, member, other = source.choose(list(Role)), source.below(5), source.below(6)
-    ours = Handshake(members.identity(member), role, bytes(SHARE_BYTES))
+    ours = Handshake(members.identity(member), role, bytes(EPHEMERAL_BYTES))
     stream = source.take(1 << 12)
     if other != member and source.below(4):
-        theirs = Handshake(members.identity(other), Role(1 - role), bytes(SHARE_BYTES)).hello
+        theirs = Handshake(members.identity(other), Role(1 - role), bytes(EPHEMERAL_BYTES)).hello
         kept = source.below(HELLO_BYTES + 1)
         stream = theirs[:kept] + stream
     cut = source.below(len(stream) + 1)
     with suppress(HandshakeRefused):
         for piece in (stream[:cut], stream[cut:]):
-            assert len(ours.feed(piece)) in (0, PROOF_BYTES, PROOF_BYTES - SHARE_BYTES)
+            assert len(ours.feed(piece)) in (0, PROOF_BYTES, PROOF_BYTES - EPHEMERAL_BYTES)
     assert ours.peer is None

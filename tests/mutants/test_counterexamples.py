@@ -19,7 +19,7 @@ from paper.test_epochs import view_change as knowing_nothing
 from paper.test_recovery import await_recovery, in_view_1, lose_votes
 from paper.test_session_keys import SOMETIMES, opens, started
 from quorate.auth.authenticator import ReplicaAuthenticator
-from quorate.auth.keys import Half
+from quorate.auth.keys import KeyShare
 from quorate.config import Settings
 from quorate.core.new_view import Choice, Undecided, compute_new_view
 from quorate.core.quorum import quorums_of
@@ -296,13 +296,13 @@ def test_macs_that_cost_a_view_would_cost_every_view(seed: int) -> None:
 
 
 def thief_of(group: Group, victim: int, secret: bytes = b"") -> ReplicaAuthenticator:
-    """Somebody with the session keys that a replica shares with replica 0: the first ones, or those of a half."""
+    """Somebody with the session keys that a replica shares with replica 0: the first ones, or those of a key share."""
     thief = ReplicaAuthenticator(victim, key_pair(victim + 1), group.configuration)
     if secret:
         said = group.core(0).keys.said
         assert said is not None
         thief.refresh(secret)
-        thief.learn(0, said[0].half)
+        thief.learn(0, said[0].key_share)
     return thief
 
 
@@ -312,7 +312,7 @@ def test_an_old_new_key_would_give_the_stolen_keys_back() -> None:
     def is_believed() -> bool:
         group = started(SOMETIMES)
         thief = thief_of(group, 1, b"s" * 32)
-        past = NewKey(1, Half(b"s" * 32).public, 1)
+        past = NewKey(1, KeyShare(b"s" * 32).public, 1)
         group.receive(0, group.authenticators[1].seal(past))
         return opens(group, 0, thief.seal(Commit(0, 1, X, 1)))
 

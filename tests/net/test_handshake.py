@@ -14,11 +14,11 @@ from hypothesis import strategies as st
 
 from quorate.net.cipher import derive_keys
 from quorate.net.handshake import (
-    HALF_BYTES,
+    EPHEMERAL_BYTES,
     HELLO_BYTES,
-    NO_HALF,
+    KEY_SHARE_BYTES,
+    NO_KEY_SHARE,
     PROOF_BYTES,
-    SHARE_BYTES,
     Handshake,
     HandshakeRefused,
     Identity,
@@ -39,7 +39,7 @@ def members(make_members: Any, request: pytest.FixtureRequest) -> Any:
 
 
 def nonce(number: int) -> bytes:
-    return bytes([number]) * SHARE_BYTES
+    return bytes([number]) * EPHEMERAL_BYTES
 
 
 def dialer(identity: Identity, expected: bytes | None = None, number: int = 1) -> Handshake:
@@ -265,23 +265,23 @@ def test_a_client_that_is_revoked_during_its_handshake_gets_no_link(members: Any
 
 
 def test_a_client_learns_what_a_replicas_session_keys_follow_from(make_members: Any) -> None:
-    members, half = make_members(), bytes([7]) * HALF_BYTES
-    identity = Identity(members.keys[2], members.configuration, half=half)
+    members, key_share = make_members(), bytes([7]) * KEY_SHARE_BYTES
+    identity = Identity(members.keys[2], members.configuration, half=key_share)
     replica, client = listener(identity), dialer(members.client)
     complete(client, replica)
 
     assert client.peer is not None
     assert replica.peer is not None
-    assert client.peer.half == half
-    assert replica.peer.half == NO_HALF
+    assert client.peer.half == key_share
+    assert replica.peer.half == NO_KEY_SHARE
 
 
-@pytest.mark.parametrize("at", [1, 1 + SHARE_BYTES], ids=["share", "half"])
+@pytest.mark.parametrize("at", [1, 1 + EPHEMERAL_BYTES], ids=["ephemeral", "key share"])
 def test_nobody_can_exchange_a_key_or_repeat_an_old_proof(make_members: Any, at: int) -> None:
     members = make_members()
     replica, client = listener(members.identity(2)), dialer(members.client)
     proof = replica.feed(client.hello)
-    exchanged = proof[:at] + bytes([7]) * HALF_BYTES + proof[at + HALF_BYTES :]
+    exchanged = proof[:at] + bytes([7]) * KEY_SHARE_BYTES + proof[at + KEY_SHARE_BYTES :]
     later = dialer(members.client, number=3)
 
     assert refusal_of(client, replica.hello + exchanged) is Refusal.PROOF
@@ -316,11 +316,19 @@ def test_the_handshake_follows_its_description(make_members: Any) -> None:
     hellos, proofs = client.hello + replica.hello, b""
     for role, member in enumerate((CLIENT, 0)):
         key = Ed25519PrivateKey.from_private_bytes(bytes([member + 1]) * 32)
-        share, cluster = secrets[role].public_key().public_bytes_raw(), members.client.domain_digest
+        ephemeral, cluster = secrets[role].public_key().public_bytes_raw(), members.client.domain_digest
         hello = (
-            b"quorate\x02" + cluster + key.public_key().public_bytes_raw() + b"encrypt!" + sha256(share).digest()[:24]
+            b"quorate\x02"
+            + cluster
+            + key.public_key().public_bytes_raw()
+            + b"encrypt!"
+            + sha256(ephemeral).digest()[:24]
         )
-        proof = share + NO_HALF + key.sign(b"quorate link share" + bytes([role]) + hellos + share + NO_HALF)
+        proof = (
+            ephemeral
+            + NO_KEY_SHARE
+            + key.sign(b"quorate link share" + bytes([role]) + hellos + ephemeral + NO_KEY_SHARE)
+        )
         assert sent[role] == hello + b"P" + proof
         proofs += proof
     assert client.keys == derive_keys(secrets[0].exchange(secrets[1].public_key()), hellos + proofs)
@@ -330,10 +338,10 @@ def test_the_handshake_follows_its_description(make_members: Any) -> None:
 def test_a_members_bad_share_is_refused(members: Any, is_announced: bool) -> None:
     faulty, replica = dialer(members.client), listener(members.identity(0))
     if is_announced:
-        faulty._share.public = bytes(SHARE_BYTES)
-        faulty.hello = faulty.hello[:-24] + sha256(faulty._share.public).digest()[:24]
+        faulty._ephemeral.public = bytes(EPHEMERAL_BYTES)
+        faulty.hello = faulty.hello[:-24] + sha256(faulty._ephemeral.public).digest()[:24]
     else:
-        faulty._share = dialer(members.client, number=9)._share
+        faulty._ephemeral = dialer(members.client, number=9)._ephemeral
 
     assert refusal_of(replica, faulty.hello + faulty.feed(replica.hello)) is Refusal.PROOF
 

@@ -16,7 +16,7 @@ import pytest
 
 from quorate.auth.certificates import CERTIFICATE_FILE
 from quorate.net import links, tls
-from quorate.net.handshake import SHARE_BYTES, Handshake, Role
+from quorate.net.handshake import EPHEMERAL_BYTES, Handshake, Role
 from quorate.net.links import CLOSED_HERE, CLOSED_THERE, LinkLimits, Listener
 from quorate.net.switchboard import Switchboard
 from support.deadlines import scaled
@@ -54,7 +54,7 @@ class RawClient:
         await self._until_done(self.tls.do_handshake)
         text = (self.party.folder / CERTIFICATE_FILE).read_text()
         own = ssl.PEM_cert_to_DER_cert(text[: text.index(ssl.PEM_FOOTER)] + ssl.PEM_FOOTER)
-        handshake = Handshake(self.party.identity, Role.DIALER, bytes(SHARE_BYTES))
+        handshake = Handshake(self.party.identity, Role.DIALER, bytes(EPHEMERAL_BYTES))
         handshake.channel = sha256(own).digest() + sha256(self.tls.getpeercert(binary_form=True)).digest()
         self.writer.write(self.seal(handshake.hello))
         proof = b""

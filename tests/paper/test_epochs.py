@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.auth.authenticator import ReplicaAuthenticator
-from quorate.auth.keys import Half
+from quorate.auth.keys import KeyShare
 from quorate.config import Settings
 from quorate.core import checkpoints, past_views
 from quorate.core.recoveries import Recoveries, recovery_point
@@ -39,8 +39,8 @@ def no_null_requests(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def recovery_of(group: Group, replica: int, counter: int) -> bytes:
     """The sealed recovery request of a replica."""
-    half = Half(bytes([counter]) * 32).public
-    return group.authenticators[replica].seal(recovery_request(key_pair(replica + 1).public_key, counter, half))
+    key_share = KeyShare(bytes([counter]) * 32).public
+    return group.authenticators[replica].seal(recovery_request(key_pair(replica + 1).public_key, counter, key_share))
 
 
 def recover(group: Group, replica: int, counter: int) -> None:

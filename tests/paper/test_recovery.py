@@ -25,7 +25,7 @@ from quorate.messages.protocol import (
 )
 from quorate.messages.protocol import Status as StatusMessage
 from quorate.messages.records import CheckpointRecord, RecoveryRecord, StableRecord
-from quorate.messages.recoveries import half_of
+from quorate.messages.recoveries import key_share_of
 from support.core.durable_votes import Recorder, says, votes_of
 from support.core.group import Group, key_pair, total_of
 
@@ -205,7 +205,7 @@ def test_rec_3_a_crash_in_the_middle_begins_again() -> None:
     again = group.restart(2).core
     assert again.mode is Mode.RECOVERING
     await_recovery(group, 2)
-    assert again.recovery.half != first.recovery.half
+    assert again.recovery.key_share != first.recovery.key_share
     assert again.epoch > 0
     group.submit(group.request((b"add 1",), session, 10))
     assert group.restart(2).core.mode is Mode.NORMAL
@@ -298,15 +298,15 @@ def test_disk_3_without_a_group_that_can_spare_it_a_replica_stays_silent() -> No
 
 
 def test_rec_3_the_request_is_fresh() -> None:
-    """Nobody has it before the recovery begins: it names the new half."""
+    """Nobody has it before the recovery begins: it names the new key share."""
     group, _ = lively()
     recorder = Recorder(group)
     lose_votes(group, 2)
     group.advance(100)
     key = key_pair(3).public_key
     (request,) = {message for _, message in group.sent if isinstance(message, Request) and message.client == key}
-    halves = {message.half for sender, message in group.sent if isinstance(message, NewKey) and sender == 2}
-    assert {half_of(request)} == halves
+    key_shares = {message.key_share for sender, message in group.sent if isinstance(message, NewKey) and sender == 2}
+    assert {key_share_of(request)} == key_shares
     assert recorder.effects[2][0] == Persist(RecoveryRecord(False))
 
 

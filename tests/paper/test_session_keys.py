@@ -70,7 +70,7 @@ def test_key_2_keys_are_refreshed_on_a_schedule_while_requests_are_executed() ->
         said = said_by(group, number)
         assert len(said) == 5
         assert [message.counter for message in said] == sorted({message.counter for message in said})
-        assert len({message.half for message in said}) == 5
+        assert len({message.key_share for message in said}) == 5
         kept = [record.counter for record in group.records[number] if isinstance(record, KeyRecord)]
         assert kept == [message.counter for message in said]
     assert [total_of(service) for service in group.services] == [40] * 4
@@ -89,7 +89,7 @@ def test_key_2_what_was_stolen_is_of_no_use_after_a_refresh() -> None:
     group = started(SOMETIMES)
     thief = ReplicaAuthenticator(2, key_pair(3), group.configuration)
     for number, (message, _) in group.core(2).keys.known.items():
-        thief.learn(number, message.half)
+        thief.learn(number, message.key_share)
     secrets: list[bytes] = []
     group.core(2).auth.refresh = spied(group.authenticators[2].refresh, secrets)  # type: ignore[method-assign]
     refresh(group, 2)
@@ -161,7 +161,7 @@ def test_key_1_who_forgot_its_counter_is_told() -> None:
     assert opens(group, 1, group.authenticators[2].seal(Commit(0, 1, D, 2)))
 
 
-def test_key_1_a_half_from_which_nothing_follows() -> None:
+def test_key_1_a_key_share_from_which_nothing_follows() -> None:
     group = started(SOMETIMES)
     assert "follows" in group.refusal(1, 2, NewKey(group.wall, bytes(32), 2))
     assert opens(group, 1, group.authenticators[2].seal(Commit(0, 1, D, 2)))
@@ -260,17 +260,17 @@ def test_key_5_both_ends_have_the_same_keys() -> None:
     client = ClientAuthenticator(key_pair(200), configuration)
     replica = ReplicaAuthenticator(2, key_pair(3), configuration)
     reply = Reply(0, client.client_id, 1024, 7, Outcome.EXECUTED, (b"right",), 2, False)
-    half = replica.greet_clients(bytes([7]) * 32)
+    key_share = replica.greet_clients(bytes([7]) * 32)
     with pytest.raises(AuthenticationFailed):
         client.open(replica.seal(reply))  # it has not heard of them
 
-    client.learn(2, half)
+    client.learn(2, key_share)
 
     assert client.open(replica.seal(reply)) == reply
     assert replica.open(client.seal_read(Read(client.client_id, 1, (b"x",)))).message.client == client.client_id
 
 
-def test_key_5_a_half_from_which_nothing_follows_changes_nothing() -> None:
+def test_key_5_a_key_share_from_which_nothing_follows_changes_nothing() -> None:
     configuration = configuration_of(4)
     client = ClientAuthenticator(key_pair(200), configuration)
     replica = ReplicaAuthenticator(2, key_pair(3), configuration)

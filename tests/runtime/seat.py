@@ -90,7 +90,7 @@ class Line:
     def _hear(self, opened: Any) -> None:
         message = getattr(opened, "message", opened)
         if isinstance(message, NewKey):
-            self.authenticator.learn(0, message.half)
+            self.authenticator.learn(0, message.key_share)
         self._heard.append(message)
 
     def close(self) -> None:

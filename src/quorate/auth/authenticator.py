@@ -20,7 +20,7 @@ from hmac import compare_digest
 from typing import TYPE_CHECKING, Any, Final
 
 from quorate import native
-from quorate.auth.keys import SIGNATURE_BYTES, Half, KeyPair, PublicKey, session_key
+from quorate.auth.keys import SIGNATURE_BYTES, KeyPair, KeyShare, PublicKey, session_key
 from quorate.config import ClusterConfiguration
 from quorate.core.ports import Opened
 from quorate.errors import AuthenticationFailed
@@ -127,11 +127,11 @@ class _Keys:
         own = key_pair.public_key
         self.to_replicas = [b"" if key == own else self._derive(own, key, key) for key in self.replica_keys]
         self.from_replicas = [b"" if key == own else self._derive(key, own, key) for key in self.replica_keys]
-        self._own_half: Half | None = None
+        self._own_key_share: KeyShare | None = None
         """The ephemeral key from which session keys with replicas are derived; None means the long-term key."""
-        self._halves: dict[int, bytes] = {}
+        self._key_shares: dict[int, bytes] = {}
         """The current public key share of each replica that has refreshed its keys."""
-        self._half_for_clients: Half | None = None
+        self._key_share_for_clients: KeyShare | None = None
         """The ephemeral key from which MAC keys to clients are derived; None means the long-term key."""
         self._client_verifiers: dict[bytes, PublicKey] = {}
         self._client_keys: dict[bytes, tuple[bytes, bytes]] = {}
@@ -139,42 +139,42 @@ class _Keys:
     def _derive(self, sender: bytes, receiver: bytes, other: bytes) -> bytes:
         return session_key(self.key_pair.agree(other), self.domain, sender, receiver)
 
-    def refresh(self, half: Half) -> None:
-        """Replace the keys shared with all replicas by ones derived from *half*."""
-        self._own_half = half
+    def refresh(self, key_share: KeyShare) -> None:
+        """Replace the keys shared with all replicas by ones derived from *key_share*."""
+        self._own_key_share = key_share
         for replica in range(len(self.replica_keys)):
             self._agree_anew(replica)
 
-    def learn(self, replica: int, half: bytes) -> None:
+    def learn(self, replica: int, key_share: bytes) -> None:
         """Derive the keys shared with a replica from its new key share. Raises AuthenticationFailed."""
-        before = self._halves.get(replica)
-        self._halves[replica] = half
+        before = self._key_shares.get(replica)
+        self._key_shares[replica] = key_share
         try:
             self._agree_anew(replica)
         except AuthenticationFailed:
-            del self._halves[replica]
+            del self._key_shares[replica]
             if before is not None:
-                self._halves[replica] = before
+                self._key_shares[replica] = before
             raise
 
-    def greet_clients(self, half: Half) -> None:
-        """Derive the MAC keys for messages to clients from *half* from now on."""
-        self._half_for_clients = half
+    def greet_clients(self, key_share: KeyShare) -> None:
+        """Derive the MAC keys for messages to clients from *key_share* from now on."""
+        self._key_share_for_clients = key_share
         self._client_keys.clear()
 
-    def learn_as_client(self, replica: int, half: bytes | None) -> None:
+    def learn_as_client(self, replica: int, key_share: bytes | None) -> None:
         """On a client, derive the key for a replica's messages from its key share. Raises AuthenticationFailed."""
         own, other = self.key_pair.public_key, self.replica_keys[replica]
-        secret = self.key_pair.agree(other) if half is None else self.key_pair.agree_half(half)
+        secret = self.key_pair.agree(other) if key_share is None else self.key_pair.agree_key_share(key_share)
         self.from_replicas[replica] = session_key(secret, self.domain, other, own)
 
     def _agree_anew(self, replica: int) -> None:
         own, other = self.key_pair.public_key, self.replica_keys[replica]
         if other == own:
             return
-        mine = self._own_half or self.key_pair
-        half = self._halves.get(replica)
-        secret = mine.agree(other) if half is None else mine.agree_half(half)
+        mine = self._own_key_share or self.key_pair
+        key_share = self._key_shares.get(replica)
+        secret = mine.agree(other) if key_share is None else mine.agree_key_share(key_share)
         self.to_replicas[replica] = session_key(secret, self.domain, own, other)
         self.from_replicas[replica] = session_key(secret, self.domain, other, own)
 
@@ -191,7 +191,7 @@ class _Keys:
         """Return the incoming and outgoing MAC keys for a client."""
         known = self._client_keys.get(public_key)
         if known is None:
-            own, mine = self.key_pair.public_key, self._half_for_clients or self.key_pair
+            own, mine = self.key_pair.public_key, self._key_share_for_clients or self.key_pair
             outgoing = session_key(mine.agree(public_key), self.domain, own, public_key)
             known = (self._derive(public_key, own, public_key), outgoing)
             _make_room(self._client_keys)
@@ -301,13 +301,13 @@ class ReplicaAuthenticator:
 
     def refresh(self, secret: bytes) -> bytes:
         """Make new session keys (see `core.ports.Authenticator`)."""
-        half = Half(secret)
-        self._keys.refresh(half)
-        return half.public
+        key_share = KeyShare(secret)
+        self._keys.refresh(key_share)
+        return key_share.public
 
-    def learn(self, replica: int, half: bytes) -> None:
+    def learn(self, replica: int, key_share: bytes) -> None:
         """Install another replica's new key share (see `core.ports.Authenticator`)."""
-        self._keys.learn(replica, half)
+        self._keys.learn(replica, key_share)
 
     def greet_clients(self, secret: bytes) -> bytes:
         """KEY-5: derive the MAC keys to clients from *secret*, 32 fresh random bytes, once per start. Return the public
@@ -315,9 +315,9 @@ class ReplicaAuthenticator:
 
         The keys for what clients send stay the same: a client makes one vector of MACs for all replicas, also for
         those to which it has no link at that moment."""
-        half = Half(secret)
-        self._keys.greet_clients(half)
-        return half.public
+        key_share = KeyShare(secret)
+        self._keys.greet_clients(key_share)
+        return key_share.public
 
     def is_signed(self, message: Message) -> bool:
         """Whether messages of this type carry a signature, which every receiver verifies alike, rather than MACs."""
@@ -436,10 +436,10 @@ class ClientAuthenticator:
         """
         self._mailbox: Mailbox | None = None
 
-    def learn(self, replica: int, half: bytes | None) -> None:
-        """Accept only MACs derived from this key share of the replica (KEY-5), or from its long-term key if *half* is
-        None. Raises AuthenticationFailed, and keeps the old key, if the share is invalid."""
-        self._keys.learn_as_client(replica, half)
+    def learn(self, replica: int, key_share: bytes | None) -> None:
+        """Accept only MACs derived from this key share of the replica (KEY-5), or from its long-term key if *key_share*
+        is None. Raises AuthenticationFailed, and keeps the old key, if the share is invalid."""
+        self._keys.learn_as_client(replica, key_share)
         self._tell_mailbox(replica)
 
     def forget(self, replica: int, secret: bytes) -> None:

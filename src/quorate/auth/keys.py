@@ -45,32 +45,32 @@ class KeyPair:
         """The 32-byte secret that is shared with the owner of *public_key* (X25519)."""
         return _agree(self._exchange_key, exchange_form(public_key))
 
-    def agree_half(self, half: bytes) -> bytes:
-        """Return the 32-byte secret shared with the owner of the X25519 key share *half*."""
-        return _agree(self._exchange_key, half)
+    def agree_key_share(self, key_share: bytes) -> bytes:
+        """Return the 32-byte secret shared with the owner of the public X25519 *key_share*."""
+        return _agree(self._exchange_key, key_share)
 
     def verifier(self, public_key: bytes) -> PublicKey:
         """Return a verifier for another member's signatures."""
         return PublicKey(public_key)
 
 
-class Half:
-    """An ephemeral X25519 key, from which session keys are derived. Its public key share is called a *half*."""
+class KeyShare:
+    """A short-lived X25519 key, from which session keys are derived."""
 
     def __init__(self, secret: bytes) -> None:
         self._secret = secret
         self.public: Final = crypto_scalarmult_base(secret)
 
     def __repr__(self) -> str:
-        return f"Half({self.public.hex()[:8]}…)"
+        return f"KeyShare({self.public.hex()[:8]}…)"
 
     def agree(self, public_key: bytes) -> bytes:
         """The 32-byte secret shared with the holder of *public_key*."""
         return _agree(self._secret, exchange_form(public_key))
 
-    def agree_half(self, half: bytes) -> bytes:
-        """Return the 32-byte secret shared with the owner of the X25519 key share *half*."""
-        return _agree(self._secret, half)
+    def agree_key_share(self, key_share: bytes) -> bytes:
+        """Return the 32-byte secret shared with the owner of the public X25519 *key_share*."""
+        return _agree(self._secret, key_share)
 
 
 def exchange_form(public_key: bytes) -> bytes:

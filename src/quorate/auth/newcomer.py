@@ -60,7 +60,7 @@ class NewcomerAuthenticator(ReplicaAuthenticator):
             return Opened(StatePieces(0, (), message.replica), envelope, frame)
         return Opened(StatePieces(message.sequence_number, message.paths, message.replica), envelope, frame)
 
-    def learn(self, replica: int, half: bytes) -> None:
+    def learn(self, replica: int, key_share: bytes) -> None:
         """Do nothing: a newcomer shares no session keys with replicas."""
 
 

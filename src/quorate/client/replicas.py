@@ -21,7 +21,7 @@ from quorate.host.manual import MANUAL
 from quorate.messages.protocol import Inspect
 from quorate.messages.reasons import CERTIFICATE_CODES, Code
 from quorate.net.connection import OUTDATED
-from quorate.net.handshake import CLIENT_HALF, NO_HALF
+from quorate.net.handshake import CLIENT_KEY_SHARE, NO_KEY_SHARE
 from quorate.net.links import Dialer, Identity, Link, LinkHandler, LinkLimits
 from quorate.net.switchboard import Switchboard, switchboard_if_compiled
 from quorate.net.tls import Credentials
@@ -150,7 +150,7 @@ class Replicas:
         self._forget_keys(*range(configuration.replica_count))
         self._refusing.clear()
         self._enough = quorums_of(configuration.replica_count).quorum
-        identity = Identity(key_pair, configuration, half=CLIENT_HALF, on_chain=self._hear_of)
+        identity = Identity(key_pair, configuration, half=CLIENT_KEY_SHARE, on_chain=self._hear_of)
         identity.refuses_outdated |= self._identity is not None and self._identity.refuses_outdated
         self._identity = identity
         self._dialers = [
@@ -285,7 +285,9 @@ class Replicas:
             self._on_refusal(self.refusal())
         if link.peer.replica_id is not None:
             with suppress(AuthenticationFailed):  # a faulty replica: its messages will fail authentication
-                self._authenticator.learn(link.peer.replica_id, None if link.peer.half == NO_HALF else link.peer.half)
+                self._authenticator.learn(
+                    link.peer.replica_id, None if link.peer.half == NO_KEY_SHARE else link.peer.half
+                )
         if self._identity is not None and self._identity.refuses_outdated:
             self.refuse_clear_links()
         self._opened.set()

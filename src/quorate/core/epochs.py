@@ -27,7 +27,7 @@ def rise(core: Core, row: Recovery) -> None:
         if vote is not None and vote[0].epoch != row.epoch:
             del votes[replica]
     core.checkpoints.vouchers.forget(replica)
-    session_keys.take(core, replica, row.counter, row.half)
+    session_keys.take(core, replica, row.counter, row.key_share)
     core.note("replica-recovers", of=replica, sequence_number=row.epoch)
 
 

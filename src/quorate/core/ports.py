@@ -47,7 +47,7 @@ class Authenticator(Protocol):
         """Make new session keys with all replicas from *secret*, 32 fresh random bytes, and forget the old ones.
         Returns the public key share, for NEW-KEY."""
 
-    def learn(self, replica: int, half: bytes) -> None:
+    def learn(self, replica: int, key_share: bytes) -> None:
         """Make the session keys with another replica from its public key share. Raises AuthenticationFailed, and keeps
         the old keys, if that is not possible."""
 

@@ -11,7 +11,7 @@ from typing import Final
 
 from quorate.config import Settings
 from quorate.messages.protocol import Request
-from quorate.messages.recoveries import Recovery, decode_recoveries, encode_recoveries, half_of
+from quorate.messages.recoveries import Recovery, decode_recoveries, encode_recoveries, key_share_of
 
 AHEAD: Final = "of a recovery epoch that is not executed here"
 OUTDATED: Final = "of an older recovery epoch"
@@ -73,7 +73,7 @@ class Recoveries:
 
     def doubt_request(self, request: Request) -> str | None:
         """REC-1: return the reason to refuse a malformed or stale recovery request, or None."""
-        if half_of(request, self._configuration) is None:
+        if key_share_of(request, self._configuration) is None:
             return "of a replica, and none to recover"
         return None if self.is_new(request) else RECOVERED
 
@@ -81,20 +81,20 @@ class Recoveries:
         """Whether this is a recovery request with a higher counter than the last."""
         replica = self.replica_of(request.client)
         row = None if replica is None else self.rows.get(replica)
-        is_one = half_of(request, self._configuration) is not None
+        is_one = key_share_of(request, self._configuration) is not None
         return is_one and (row is None or request.timestamp > row.counter)
 
     def execute(self, request: Request, sequence_number: int, time: int) -> Recovery | None:
         """REC-1: execute a recovery request: raise its sender's epoch, and return the new row. Return None if the
         request is stale or too soon after the last recovery, so that neither replays nor a faulty replica can keep the
         cluster busy."""
-        replica, half = self.replica_of(request.client), half_of(request, self._configuration)
-        if replica is None or half is None or not self.is_new(request):
+        replica, key_share = self.replica_of(request.client), key_share_of(request, self._configuration)
+        if replica is None or key_share is None or not self.is_new(request):
             return None
         last = self.rows.get(replica)
         if last is not None and last.time <= time < last.time + self._pause:  # TIME-4 ends the pause
             return None
-        row = self.rows[replica] = Recovery(replica, sequence_number, request.timestamp, half, time)
+        row = self.rows[replica] = Recovery(replica, sequence_number, request.timestamp, key_share, time)
         return row
 
     def encode(self) -> bytes:

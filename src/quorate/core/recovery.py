@@ -45,7 +45,7 @@ def ask_or_finish(core: Core) -> None:
     """REC-3: resend the recovery request until it is executed here, and finish at the recovery point."""
     own, row = core.recovery, core.tables.recoveries.rows.get(core.replica_id)
     assert own.request is not None
-    if row is not None and row.half == own.half:
+    if row is not None and row.key_share == own.key_share:
         if core.log.low_watermark >= recovery_point(row.epoch, core.settings):
             finish(core, row)
     elif row is not None and row.counter >= own.request[0].timestamp:
@@ -62,9 +62,9 @@ def begin(core: Core) -> None:
     session_keys.refresh(core)
     assert core.keys.said is not None
     own = core.recovery
-    own.half = core.keys.said[0].half
+    own.key_share = core.keys.said[0].key_share
     key = core.tables.recoveries.key_of(core.replica_id)
-    request = recovery_request(key, core.keys.counter, own.half, core.tables.members.number)
+    request = recovery_request(key, core.keys.counter, own.key_share, core.tables.members.number)
     own.request = (request, core.auth.seal(request))
     own.due = core.now
     core.note("recovery-begins", counter=core.keys.counter)
@@ -74,7 +74,7 @@ def own_point(core: Core) -> int:
     """Return the sequence number at which this replica's recovery ends, or 0 until its recovery request is executed
     here."""
     row = core.tables.recoveries.rows.get(core.replica_id)
-    is_own = core.mode is Mode.RECOVERING and row is not None and row.half == core.recovery.half
+    is_own = core.mode is Mode.RECOVERING and row is not None and row.key_share == core.recovery.key_share
     return recovery_point(row.epoch, core.settings) if is_own and row is not None else 0
 
 

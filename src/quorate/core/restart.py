@@ -114,7 +114,7 @@ def restore_keys(core: Core, kept: dict[type, list[Record]]) -> None:
     """
     for row in core.tables.recoveries.rows.values():
         if row.replica != core.replica_id:
-            session_keys.take(core, row.replica, row.counter, row.half)
+            session_keys.take(core, row.replica, row.counter, row.key_share)
     record = next(iter(kept.get(KeyRecord, ())), None)
     if isinstance(record, KeyRecord):
         core.keys.counter = record.counter

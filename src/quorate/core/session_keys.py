@@ -41,9 +41,9 @@ def refresh(core: Core) -> None:
     period = core.settings.key_refresh_ms * MILLISECOND
     keys.due = core.now + period if period else None
     keys.counter = max(core.wall, keys.counter + 1)
-    half = core.auth.refresh(core.entropy(SECRET_BYTES))
+    key_share = core.auth.refresh(core.entropy(SECRET_BYTES))
     core.persist(KeyRecord(keys.counter))
-    message = NewKey(keys.counter, half, core.replica_id)
+    message = NewKey(keys.counter, key_share, core.replica_id)
     keys.said = (message, core.broadcast(message))
     forget_unfinished(core)
     core.note("keys-refreshed", counter=keys.counter)
@@ -119,7 +119,7 @@ def learn(core: Core, message: NewKey, frame: bytes) -> str | None:
     """Install the sender's new keys, and discard its votes of incomplete phases. Return a reason if the key is invalid.
     *frame* is empty for a key from a recovery request."""
     try:
-        core.auth.learn(message.replica, message.half)
+        core.auth.learn(message.replica, message.key_share)
     except AuthenticationFailed:
         return "no key follows from it"
     core.keys.known[message.replica] = (message, frame)
@@ -129,11 +129,11 @@ def learn(core: Core, message: NewKey, frame: bytes) -> str | None:
     return None
 
 
-def take(core: Core, replica: int, counter: int, half: bytes) -> None:
+def take(core: Core, replica: int, counter: int, key_share: bytes) -> None:
     """Adopt the key from an executed recovery request, unless a newer one is known."""
     known = core.keys.known.get(replica)
     if known is None or known[0].counter < counter:
-        learn(core, NewKey(counter, half, replica), b"")
+        learn(core, NewKey(counter, key_share, replica), b"")
 
 
 def greet(core: Core, replica: int) -> None:

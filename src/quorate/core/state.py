@@ -162,7 +162,7 @@ class OwnRecovery:
     """The request of a recovering replica. See `core/recovery.py`."""
 
     def __init__(self) -> None:
-        self.half = b""
+        self.key_share = b""
         """The public key share in the request, which identifies this recovery in the replicated table."""
         self.request: tuple[Request, bytes] | None = None
         """The recovery request and its frame, or None if no recovery has started."""

@@ -21,5 +21,5 @@ ReplicaId = Annotated[int, Meta(ge=0, lt=REPLICAS_MAX)]
 Digest = Annotated[bytes, Meta(min_length=32, max_length=32)]
 ClientId = Annotated[bytes, Meta(min_length=32, max_length=32)]
 """A client is named by its Ed25519 public key."""
-Half = Annotated[bytes, Meta(min_length=32, max_length=32)]
+PublicKeyShare = Annotated[bytes, Meta(min_length=32, max_length=32)]
 """An X25519 public key share, from which session keys are derived."""

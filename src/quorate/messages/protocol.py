@@ -18,8 +18,8 @@ from quorate.messages.fields import REQUESTS_MAX as REQUESTS_MAX
 from quorate.messages.fields import WINDOW_MAX as WINDOW_MAX
 from quorate.messages.fields import ClientId as ClientId
 from quorate.messages.fields import Digest as Digest
-from quorate.messages.fields import Half as Half
 from quorate.messages.fields import Natural as Natural
+from quorate.messages.fields import PublicKeyShare as PublicKeyShare
 from quorate.messages.fields import ReplicaId as ReplicaId
 from quorate.messages.proofs import ForProofs
 from quorate.messages.reads import Await, Read, ReadReply
@@ -243,11 +243,11 @@ class StatePieces(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tr
 
 
 class NewKey(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=17):
-    """NEW-KEY: the sender's session keys are now derived from the key share `half` (facts 3.8). The counter increases
+    """NEW-KEY: the sender's session keys are now derived from `key_share` (facts 3.8). The counter increases
     with each NEW-KEY. Signed."""
 
     counter: Natural
-    half: Half
+    key_share: PublicKeyShare
     replica: ReplicaId
 
 

@@ -8,21 +8,21 @@ from msgspec import Struct
 
 from quorate.errors import MalformedMessage
 from quorate.messages.codec import DECODE_ERRORS, decode_as
-from quorate.messages.protocol import REPLICAS_MAX, Half, Natural, ReplicaId, Request
+from quorate.messages.protocol import REPLICAS_MAX, Natural, PublicKeyShare, ReplicaId, Request
 
 
 class Recover(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=1):
-    """Raise the sender's recovery epoch, and derive its session keys from the key share `half`. The share is fresh, so
+    """Raise the sender's recovery epoch, and derive its session keys from `key_share`. The share is fresh, so
     nobody can have had this request before the recovery began."""
 
-    half: Half
+    key_share: PublicKeyShare
 
 
 class RecoverLater(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=3):
     """`Recover` for configurations after the first. Counters restart in each configuration, so its number is included
     to prevent replays (MEMBER-11)."""
 
-    half: Half
+    key_share: PublicKeyShare
     configuration: Natural
 
 
@@ -33,7 +33,7 @@ class Recovery(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
     epoch: Natural
     """The sequence number at which its recovery request was executed."""
     counter: Natural
-    half: Half
+    key_share: PublicKeyShare
     time: Natural
     """The agreed time of that execution."""
 
@@ -42,13 +42,13 @@ _operations: msgspec.msgpack.Decoder[Recover | RecoverLater] = msgspec.msgpack.D
 _tables: msgspec.msgpack.Decoder[tuple[Recovery, ...]] = msgspec.msgpack.Decoder(tuple[Recovery, ...])
 
 
-def recovery_request(replica_key: bytes, counter: int, half: bytes, configuration: int = 0) -> Request:
+def recovery_request(replica_key: bytes, counter: int, key_share: bytes, configuration: int = 0) -> Request:
     """Build a replica's recovery request."""
-    operation = RecoverLater(half, configuration) if configuration else Recover(half)
+    operation = RecoverLater(key_share, configuration) if configuration else Recover(key_share)
     return Request(replica_key, 0, counter, (msgspec.msgpack.encode(operation),))
 
 
-def half_of(request: Request, configuration: int = 0) -> bytes | None:
+def key_share_of(request: Request, configuration: int = 0) -> bytes | None:
     """Return the key share in a request, or None unless it is a recovery request for this configuration."""
     if request.session != 0 or len(request.operations) != 1:
         return None
@@ -57,8 +57,8 @@ def half_of(request: Request, configuration: int = 0) -> bytes | None:
     except DECODE_ERRORS:
         return None
     if isinstance(operation, RecoverLater):
-        return operation.half if 0 < operation.configuration == configuration else None
-    return None if configuration else operation.half
+        return operation.key_share if 0 < operation.configuration == configuration else None
+    return None if configuration else operation.key_share
 
 
 def encode_recoveries(rows: tuple[Recovery, ...]) -> bytes:

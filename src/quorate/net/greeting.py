@@ -15,7 +15,7 @@ from quorate.messages.reasons import Code, Reason
 from quorate.net.cipher import LinkKeys
 from quorate.net.connection import Link
 from quorate.net.handshake import (
-    SHARE_BYTES,
+    EPHEMERAL_BYTES,
     Handshake,
     HandshakeRefused,
     Hello,
@@ -55,7 +55,9 @@ class HandshakeProtocol(asyncio.Protocol):
         self._number = identity.number
         self._owes_hello = only_asks
         self._only_asks = only_asks
-        self._handshake = Handshake(identity, role, secrets.token_bytes(SHARE_BYTES), expected_public_key, over_limit)
+        self._handshake = Handshake(
+            identity, role, secrets.token_bytes(EPHEMERAL_BYTES), expected_public_key, over_limit
+        )
         self._timeout_seconds = timeout_seconds
         self._on_peer = on_peer
         self._on_refused = on_refused

@@ -4,32 +4,34 @@ derive the keys that encrypt the link (`net.cipher`). Pure.
 It is signed Diffie-Hellman: ISO/IEC 9798-3's exchange, which Canetti and Krawczyk proved secure as SIG-DH
 (docs/reference/network.md). Both sides send a HELLO at once, and a PROOF when they have the other's HELLO:
 
-    HELLO = "quorate" | version | digest of (cluster, incarnation) | public key | offer | digest of share    104 bytes
-    PROOF = "P" | share | half | signature(role | dialer's HELLO | listener's HELLO | share | half)         129 bytes
+    HELLO = "quorate" | version | digest of (cluster, incarnation) | public key | offer | digest(ephemeral)  104 bytes
+    PROOF = "P" | keys | signature(role | dialer's HELLO | listener's HELLO | keys)                         129 bytes
+    keys = ephemeral | key share                                                                             64 bytes
     REFUSAL = "R" | a reason's number; also in the place of a HELLO                                           2 bytes
 
-The *share* is an X25519 key that is made for this connection. The HELLO has room only for its digest.
+The *ephemeral* key is an X25519 key that is made for this connection. The HELLO has room only for its digest.
 
 After a change of members the cluster's digest keeps its first 16 bytes. The configuration's number and 12 bytes of its
 digest follow. So both sides see which of them knows the later one. That side refuses with MOVED, and sends the size and
 the bytes of the transitions that the other lacks (MEMBER-7). They prove themselves, and are no secret.
 
-The *half* (public key share) of a replica is new whenever it starts. The present session keys between the replica and
+The *key share* of a replica is new whenever it starts. The present session keys between the replica and
 its clients follow from it (KEY-5). So a client that connects after a recovery believes nothing that was made with the
-old keys. Clients have no half, and send `CLIENT_HALF`.
+old keys. Clients have no key share, and send `CLIENT_KEY_SHARE`.
 
 Over TLS the signature also covers the two certificates of the connection, as its side sees them. An attacker in the
 middle with certificates of its own makes both PROOFs wrong, whoever signed these certificates.
 
-A signature covers the role and the keys and fresh shares of both sides, and begins with words of its own. So a PROOF
-cannot be reflected, replayed, or taken for the signature of a message. A side signs only for members, so an unknown key
-costs one look-up. Replicas are in the configuration, and clients are in the access table of the replica that they
-connect to. A former replica gets a PROOF too, and then a refusal: it has to know who has its transition (MEMBER-12).
+A signature covers the role and the public and ephemeral keys of both sides, and begins with words of its own. So a
+PROOF cannot be reflected, replayed, or taken for the signature of a message. A side signs only for members, so an
+unknown key costs one look-up. Replicas are in the configuration, and clients are in the access table of the replica
+that they connect to. A former replica gets a PROOF too, and then a refusal: it has to know who has its transition
+(MEMBER-12).
 
-**Release 0.6** has 32 random bytes in the place of the offer and the share's digest. Until state format 7, such a peer
-gets a PROOF without a share, and a link without a cipher. In **version 1**, of clusters whose configuration has format
-1, that PROOF is "P" | MAC(own session key to the other; role | both HELLOs). Every kind of PROOF covers both HELLOs,
-so whoever removes an offer on its way makes the handshake fail.
+**Release 0.6** has 32 random bytes in the place of the offer and the ephemeral key's digest. Until state format 7, such
+a peer gets a PROOF without an ephemeral key, and a link without a cipher. In **version 1**, of clusters whose
+configuration has format 1, that PROOF is "P" | MAC(own session key to the other; role | both HELLOs). Every kind of
+PROOF covers both HELLOs, so whoever removes an offer on its way makes the handshake fail.
 
 Every frame on a link is also authenticated by itself (`auth.authenticator`), as replicas pass frames on.
 """
@@ -44,7 +46,7 @@ from hmac import compare_digest
 from typing import Final, NamedTuple
 
 from quorate import features
-from quorate.auth.keys import SIGNATURE_BYTES, Half, KeyPair, exchange_form, session_key
+from quorate.auth.keys import SIGNATURE_BYTES, KeyPair, KeyShare, exchange_form, session_key
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, MalformedMessage, QuorateError
@@ -54,29 +56,29 @@ from quorate.net.cipher import LinkKeys, derive_keys
 
 MAGIC: Final = b"quorate"
 VERSION: Final = 2
-SHARE_BYTES: Final = 32
+EPHEMERAL_BYTES: Final = 32
 """Size of an ephemeral X25519 key, private or public."""
 _MAY_ENCRYPT: Final = b"encrypt?"
 _MUST_ENCRYPT: Final = b"encrypt!"
 """The offer of a member that knows that the cluster has state format 7."""
-_SHARE_DIGEST_BYTES: Final = 24
+_EPHEMERAL_DIGEST_BYTES: Final = 24
 _DOMAIN_AT: Final = len(MAGIC) + 1
 _KEY_AT: Final = _DOMAIN_AT + 32
 _OFFER_AT: Final = _KEY_AT + 32
-_SHARE_DIGEST_AT: Final = _OFFER_AT + len(_MAY_ENCRYPT)
-HELLO_BYTES: Final = _SHARE_DIGEST_AT + _SHARE_DIGEST_BYTES
+_EPHEMERAL_DIGEST_AT: Final = _OFFER_AT + len(_MAY_ENCRYPT)
+HELLO_BYTES: Final = _EPHEMERAL_DIGEST_AT + _EPHEMERAL_DIGEST_BYTES
 _PROOF: Final = b"P"
 _REFUSAL: Final = b"R"
 TLS_HANDSHAKE: Final = b"\x16"
 """The first byte of a TLS handshake."""
-HALF_BYTES: Final = 32
-NO_HALF: Final = bytes(HALF_BYTES)
+KEY_SHARE_BYTES: Final = 32
+NO_KEY_SHARE: Final = bytes(KEY_SHARE_BYTES)
 """Sent in place of a key share if session keys are derived from the long-term key."""
-CLIENT_HALF: Final = (1).to_bytes(HALF_BYTES)
-"""Sent by clients in place of a key share. A replica of 0.6 would take `NO_HALF` for a client of 0.2."""
-PROOF_BYTES: Final = 1 + SHARE_BYTES + HALF_BYTES + SIGNATURE_BYTES
+CLIENT_KEY_SHARE: Final = (1).to_bytes(KEY_SHARE_BYTES)
+"""Sent by clients in place of a key share. A replica of 0.6 would take `NO_KEY_SHARE` for a client of 0.2."""
+PROOF_BYTES: Final = 1 + EPHEMERAL_BYTES + KEY_SHARE_BYTES + SIGNATURE_BYTES
 _SIGNED: Final = b"quorate link share"
-_SIGNED_WITHOUT_SHARE: Final = b"quorate link proof"
+_SIGNED_WITHOUT_EPHEMERAL: Final = b"quorate link proof"
 REFUSAL_BYTES: Final = 2
 _COMMON_BYTES: Final = 16
 """Length of the prefix of a HELLO's digest that is the same in all configurations."""
@@ -184,7 +186,7 @@ class Peer(NamedTuple):
     replica_id: int | None
     """The peer's replica id, or None for a client."""
     name: str
-    half: bytes = NO_HALF
+    half: bytes = NO_KEY_SHARE
     """A replica's key share, from which its session keys with clients are derived."""
     is_outdated: bool = False
     """Whether it runs a release before 0.7, whose links only TLS can encrypt."""
@@ -198,7 +200,7 @@ class Identity:
         key_pair: KeyPair,
         configuration: ClusterConfiguration,
         name_of_client: Callable[[bytes], str | None] | None = None,
-        half: bytes = NO_HALF,
+        half: bytes = NO_KEY_SHARE,
         on_chain: Callable[[tuple[bytes, ...]], object] = lambda chain: None,
     ) -> None:
         """`name_of_client` maps a currently authorised key to its name, and others to None; by default the
@@ -281,7 +283,7 @@ def version_of(configuration: ClusterConfiguration) -> int:
     return 1 if configuration.format == 1 else VERSION
 
 
-def names_halves(configuration: ClusterConfiguration) -> bool:
+def carries_key_shares(configuration: ClusterConfiguration) -> bool:
     """Whether this cluster's handshake version carries a replica's key share (KEY-5)."""
     return version_of(configuration) > 1
 
@@ -310,14 +312,14 @@ class Handshake:
         expected_public_key: bytes | None = None,
         over_limit: OverLimit | None = None,
     ) -> None:
-        """*secret* is the private key of our share: 32 fresh random bytes."""
-        if len(secret) != SHARE_BYTES:
-            raise ValueError(f"the secret of a handshake has {SHARE_BYTES} bytes, not {len(secret)}")
+        """*secret* is the private part of our ephemeral key: 32 fresh random bytes."""
+        if len(secret) != EPHEMERAL_BYTES:
+            raise ValueError(f"the secret of a handshake has {EPHEMERAL_BYTES} bytes, not {len(secret)}")
         self.peer: Peer | None = None
         self.keys: LinkKeys | None = None
         """The keys of the link; set together with `peer`, unless that is outdated."""
-        self._share = Half(secret)
-        offer = (_MUST_ENCRYPT if identity.refuses_outdated else _MAY_ENCRYPT) + _digest_of(self._share.public)
+        self._ephemeral = KeyShare(secret)
+        offer = (_MUST_ENCRYPT if identity.refuses_outdated else _MAY_ENCRYPT) + _digest_of(self._ephemeral.public)
         self.hello: Final = MAGIC + bytes([identity.version]) + identity.domain_digest + identity.public_key + offer
         """Our HELLO, to be sent first."""
         self._proof = b""
@@ -434,8 +436,8 @@ class Handshake:
             self.keys = self._derive_keys(proof)
         if claimed.replica_id is not None and _offer_in(self._their_hello) == _MUST_ENCRYPT:
             self._identity.note_refusing(claimed.replica_id)
-        half = NO_HALF if self._proves_by_mac else proof[:-SIGNATURE_BYTES][-HALF_BYTES:]
-        self.peer = claimed._replace(half=half, is_outdated=not self._encrypts)
+        key_share = NO_KEY_SHARE if self._proves_by_mac else proof[:-SIGNATURE_BYTES][-KEY_SHARE_BYTES:]
+        self.peer = claimed._replace(half=key_share, is_outdated=not self._encrypts)
 
     @property
     def _encrypts(self) -> bool:
@@ -450,7 +452,7 @@ class Handshake:
         if self._proves_by_mac:
             return self._mac_by(self._role, peer)
         exchange_form(peer.public_key)
-        keys = (self._share.public if self._encrypts else b"") + self._identity.half
+        keys = (self._ephemeral.public if self._encrypts else b"") + self._identity.half
         return keys + self._identity.sign(self._signed_by(self._role, keys))
 
     def _is_proven(self, peer: Peer, proof: bytes) -> bool:
@@ -458,22 +460,22 @@ class Handshake:
         role = Role(1 - self._role)
         if self._proves_by_mac:
             return compare_digest(proof, self._mac_by(role, peer))
-        if self._encrypts and _digest_of(proof[:SHARE_BYTES]) != self._their_hello[_SHARE_DIGEST_AT:]:
+        if self._encrypts and _digest_of(proof[:EPHEMERAL_BYTES]) != self._their_hello[_EPHEMERAL_DIGEST_AT:]:
             return False
         keys, signature = proof[:-SIGNATURE_BYTES], proof[-SIGNATURE_BYTES:]
         return self._identity.is_signed(peer, self._signed_by(role, keys), signature)
 
     def _derive_keys(self, their_proof: bytes) -> LinkKeys:
         try:
-            shared_secret = self._share.agree_half(their_proof[:SHARE_BYTES])
-        except AuthenticationFailed:  # a share of small order, which would make the secret public
+            shared_secret = self._ephemeral.agree_key_share(their_proof[:EPHEMERAL_BYTES])
+        except AuthenticationFailed:  # a key of small order, which would make the secret public
             raise HandshakeRefused(Refusal.PROOF) from None
         proofs = self._dialer_first(self._proof, their_proof)
         of_dialer, of_listener = derive_keys(shared_secret, self._hellos() + proofs)
         return LinkKeys(of_dialer, of_listener) if self._role is Role.DIALER else LinkKeys(of_listener, of_dialer)
 
     def _signed_by(self, role: Role, keys: bytes) -> bytes:
-        return (_SIGNED if self._encrypts else _SIGNED_WITHOUT_SHARE) + bytes([role]) + self._hellos() + keys
+        return (_SIGNED if self._encrypts else _SIGNED_WITHOUT_EPHEMERAL) + bytes([role]) + self._hellos() + keys
 
     def _mac_by(self, role: Role, peer: Peer) -> bytes:
         ours, theirs = self._identity.proof_keys(peer)
@@ -489,11 +491,11 @@ class Handshake:
 
 
 def _offer_in(hello: bytes) -> bytes:
-    return hello[_OFFER_AT:_SHARE_DIGEST_AT]
+    return hello[_OFFER_AT:_EPHEMERAL_DIGEST_AT]
 
 
-def _digest_of(share: bytes) -> bytes:
-    return sha256(share).digest()[:_SHARE_DIGEST_BYTES]
+def _digest_of(ephemeral: bytes) -> bytes:
+    return sha256(ephemeral).digest()[:_EPHEMERAL_DIGEST_BYTES]
 
 
 def refusal_bytes(refusal: Refusal) -> bytes:

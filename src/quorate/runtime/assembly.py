@@ -28,7 +28,7 @@ from quorate.messages.report import Disk, Heard
 from quorate.native.replica import CompiledReplica, replica_for
 from quorate.net.alarm import microseconds_now
 from quorate.net.connection import OUTDATED
-from quorate.net.handshake import HALF_BYTES, NO_HALF, Identity, names_halves
+from quorate.net.handshake import KEY_SHARE_BYTES, NO_KEY_SHARE, Identity, carries_key_shares
 from quorate.net.links import LinkHandler
 from quorate.net.switchboard import switchboard_if_compiled
 from quorate.net.tls import Credentials
@@ -123,8 +123,8 @@ class Assembly:
         self.has_read_its_state: Final = ended is None
         self.authenticator: Final = authenticator_of(folder.key_pair, configuration)
         greet = self.authenticator.greet_clients
-        half = greet(secrets.token_bytes(HALF_BYTES)) if names_halves(configuration) else NO_HALF  # KEY-5
-        self.identity: Final = Identity(folder.key_pair, configuration, self.name_of_client, half, self.hear_of)
+        share = greet(secrets.token_bytes(KEY_SHARE_BYTES)) if carries_key_shares(configuration) else NO_KEY_SHARE
+        self.identity: Final = Identity(folder.key_pair, configuration, self.name_of_client, share, self.hear_of)
         self.telemetry: Final = Telemetry(folder.replica_id, clock.now, lambda: _standing(self.replica))
         attempts = self.attempts = Executing(folder.path, configuration.incarnation)  # GUARD-4
         calls = attach_call_log(found.service, configuration.service, configuration.settings.window)

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.client import awaits
 from quorate.client.aio import connect
-from quorate.net.handshake import NO_HALF
+from quorate.net.handshake import NO_KEY_SHARE
 from quorate.redis.tools import redis_operation
 
 pytestmark = pytest.mark.processes
@@ -17,7 +17,7 @@ async def halves(client):
     return {dialer.link.peer.half for dialer in client._replicas._dialers}
 
 
-def test_key_5_a_replica_names_another_half_at_each_start(start_cluster, monkeypatch):
+def test_key_5_a_replica_names_another_key_share_at_each_start(start_cluster, monkeypatch):
     """And thousands who waited before the restart are all woken after it, without asking again by themselves."""
     monkeypatch.setattr(awaits, "AWAIT_SECONDS", 3600)
     monkeypatch.setattr(awaits, "POLL_SECONDS", 3600)
@@ -34,7 +34,7 @@ def test_key_5_a_replica_names_another_half_at_each_start(start_cluster, monkeyp
             await asyncio.to_thread(cluster.end)
             await asyncio.to_thread(start_cluster(with_redis=False, directory=cluster.directory).wait_until_up)
             after = await halves(client)
-            assert len((before | after) - {NO_HALF}) == 8
+            assert len((before | after) - {NO_KEY_SHARE}) == 8
             assert not any(one.done() for one in waiting)
             await client.invoke(redis_operation([b"SET", b"k", b"v"]))
             await asyncio.gather(*waiting)

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from quorate.net.cipher import Cipher
-from quorate.net.handshake import HELLO_BYTES, SHARE_BYTES, Handshake, Role
+from quorate.net.handshake import EPHEMERAL_BYTES, HELLO_BYTES, Handshake, Role
 from quorate.net.links import Listener
 from support.net.interception import without_offer
 
@@ -25,7 +25,7 @@ class RawPeer:
         return cls(*await asyncio.open_connection("127.0.0.1", listener.port))
 
     def hello(self, members: Any, member: int, is_outdated: bool = False) -> Handshake:
-        handshake = Handshake(members.identity(member), Role.DIALER, bytes(SHARE_BYTES))
+        handshake = Handshake(members.identity(member), Role.DIALER, bytes(EPHEMERAL_BYTES))
         if is_outdated:
             handshake.hello = without_offer(handshake.hello)
         self.writer.write(handshake.hello)

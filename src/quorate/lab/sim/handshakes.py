@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from quorate.net.handshake import SHARE_BYTES, Handshake, HandshakeRefused, Identity, Role
+from quorate.net.handshake import EPHEMERAL_BYTES, Handshake, HandshakeRefused, Identity, Role
 
 
 def dial(dialer: Identity, listener: Identity) -> bool:
     """Run a handshake. Return whether the listener proved that it is a member of the dialer's configuration."""
-    ours = Handshake(dialer, Role.DIALER, bytes(SHARE_BYTES), listener.public_key)
-    theirs = Handshake(listener, Role.LISTENER, bytes(SHARE_BYTES))
+    ours = Handshake(dialer, Role.DIALER, bytes(EPHEMERAL_BYTES), listener.public_key)
+    theirs = Handshake(listener, Role.LISTENER, bytes(EPHEMERAL_BYTES))
     try:
         ours.feed(theirs.hello + _answer(theirs, ours.hello))
     except HandshakeRefused as error:

@@ -34,9 +34,9 @@ class CachingAuthenticator:
         """Make new session keys."""
         return self.inner.refresh(secret)
 
-    def learn(self, replica: int, half: bytes) -> None:
+    def learn(self, replica: int, key_share: bytes) -> None:
         """Store a peer's new half of the key exchange."""
-        self.inner.learn(replica, half)
+        self.inner.learn(replica, key_share)
 
     def open(self, frame: bytes, digest: bytes = b"") -> Opened:
         """Authenticate and decode a frame, using the cache for signed ones."""

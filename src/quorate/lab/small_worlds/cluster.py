@@ -67,7 +67,7 @@ class SymbolicAuthenticator:
         """Not supported: symbolic authentication has no session keys."""
         raise NotImplementedError
 
-    def learn(self, replica: int, half: bytes) -> None:
+    def learn(self, replica: int, key_share: bytes) -> None:
         """Not supported: symbolic authentication has no session keys."""
         raise NotImplementedError
 

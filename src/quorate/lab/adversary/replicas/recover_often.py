@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from quorate.auth.keys import Half
+from quorate.auth.keys import KeyShare
 from quorate.core.effects import Broadcast, Effect
 from quorate.lab.adversary.traitor import Strategy, Tools
 from quorate.messages.protocol import NewKey, Request
@@ -35,11 +35,11 @@ class RecoverOften(Strategy):
         self._due = now + EVERY
         tools = self.tools
         self._counter = max(self._counter + 1, self._wall)
-        half = Half(tools.random.randbytes(32)).public
+        key_share = KeyShare(tools.random.randbytes(32)).public
         whose = tools.random.choice((tools.replica_id, tools.replica_id, *tools.peers))
         said: list[NewKey | Request] = [
-            recovery_request(tools.replica_keys[whose], self._counter, half),
-            NewKey(self._counter, half, whose),
+            recovery_request(tools.replica_keys[whose], self._counter, key_share),
+            NewKey(self._counter, key_share, whose),
         ]
         return [Broadcast(message, tools.authenticator.seal(message)) for message in said]
 
