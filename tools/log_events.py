@@ -22,7 +22,7 @@ _CODE: Final = re.compile("[a-z]+(-[a-z]+)*")
 _LOGGER: Final = re.compile(r"(.*\.)?(_?log|_?logger|logging|getLogger\(.*\))")
 _WITHOUT_CODES: Final = {
     "files/fsspec_files.py",  # a sentence, for the log of somebody else's program
-    "runtime/health/lookout.py",  # these two pass on the codes of their callers
+    "runtime/health/monitor.py",  # these two pass on the codes of their callers
     "runtime/telemetry.py",
 }
 

@@ -46,10 +46,10 @@ from quorate.runtime.driver import Outlet
 from quorate.runtime.exec_state import RestartNotes, hand_over, pass_on, read_passed, take_notes
 from quorate.runtime.health.disk_probe import DiskProbe
 from quorate.runtime.health.inspection import Inspector, Parts
-from quorate.runtime.health.lookout import HealthChecker, Sources
+from quorate.runtime.health.monitor import HealthChecker, Sources
 from quorate.runtime.health.monitors import Monitors
 from quorate.runtime.health.readiness import why_not_voting
-from quorate.runtime.hindrances import Hindrances
+from quorate.runtime.join_checks import Hindrances
 from quorate.runtime.logged_service import LoggedService
 from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.node import Core, Node

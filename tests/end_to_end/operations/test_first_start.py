@@ -13,7 +13,7 @@ from quorate.client.sync import connect_sync
 from quorate.config import new_settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
-from quorate.runtime.health.lookout import LOOK_SECONDS
+from quorate.runtime.health.monitor import LOOK_SECONDS
 
 
 @pytest.mark.processes

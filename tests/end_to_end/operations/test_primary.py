@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from quorate.runtime.health.lookout import IDLE_INTERVAL, LOOK_SECONDS
+from quorate.runtime.health.monitor import IDLE_INTERVAL, LOOK_SECONDS
 
 pytestmark = pytest.mark.processes
 

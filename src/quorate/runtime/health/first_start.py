@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from quorate.core.quorum import Quorums
-from quorate.runtime.health.lookout import LOOK_SECONDS
+from quorate.runtime.health.monitor import LOOK_SECONDS
 from quorate.runtime.telemetry import Telemetry
 
 _REMEDY: Final = (

@@ -34,7 +34,7 @@ from quorate.runtime.disk.durability import Found
 from quorate.runtime.divergence.recorder import Recorder
 from quorate.runtime.driver import Outlet
 from quorate.runtime.health.hearing import is_silent
-from quorate.runtime.health.lookout import HealthChecker
+from quorate.runtime.health.monitor import HealthChecker
 from quorate.runtime.health.monitors import Monitors, without_data
 from quorate.runtime.health.readiness import batches_behind, why_not_ready
 from quorate.runtime.moving import may_save_configuration

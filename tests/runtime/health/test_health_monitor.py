@@ -13,7 +13,7 @@ from quorate.errors import require
 from quorate.messages.report import Disk
 from quorate.runtime.health.agreement import describe_disagreement, find_disagreement
 from quorate.runtime.health.disk_probe import HANGS_SECONDS
-from quorate.runtime.health.lookout import (
+from quorate.runtime.health.monitor import (
     DAY,
     INVARIANTS,
     MINUTE,
