@@ -1,7 +1,7 @@
 """Writes the table of what each attack leaves, in docs/reference/proofs.md: `python tools/attack_traces.py`.
 
-Each correct replica of a simulated world gets the witness, the reception and the observations of a real one, and the
-replies to correct clients are audited. It takes a few minutes.
+Each correct replica of a simulated world gets the offence detector, the reception and the observations of a real one,
+and the replies to correct clients are audited. It takes a few minutes.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ from quorate.lab.sim.world import World
 from quorate.messages.protocol import Reply
 from quorate.messages.report import Report
 from quorate.net.handshake import Peer
+from quorate.proofs.detector import OffenceDetector
 from quorate.proofs.observations import is_from_sender, refused_frames
-from quorate.proofs.witness import Witness
 from quorate.runtime.reception import Reception, Refusals
 
 PAGE: Final = Path(__file__).parents[1] / "docs" / "reference" / "proofs.md"
@@ -52,7 +52,7 @@ class Traces:
         self._count = world.plan.replicas
         self._offences: set[str] = set()
         self._objectors: defaultdict[int, set[int]] = defaultdict(set)
-        self._witnesses = [Witness(world.configuration_of(at)) for at in range(self._count)]
+        self._detectors = [OffenceDetector(world.configuration_of(at)) for at in range(self._count)]
         self._refusals = [Refusals(lambda peer, reason, count: None) for _ in range(self._count)]
         self._audits: dict[tuple[int, int, int], Audit] = {}
         world.when_sent = self._see_sent
@@ -69,7 +69,7 @@ class Traces:
         if replica.refusals_of(peer) > before and is_from_sender(peer, opened.message):
             self._objectors[peer].add(node.address)
         self._offences |= {
-            one.charge.offence for one in self._witnesses[node.address].see(opened.message, opened.frame)
+            one.charge.offence for one in self._detectors[node.address].see(opened.message, opened.frame)
         }
 
     def _see_sent(self, sender: int, receiver: int, frame: bytes, arrivals: list[int]) -> None:

@@ -86,7 +86,7 @@ def test_correction_1_no_lie_of_one_in_four_loses_a_commit() -> None:
 
 
 def test_correction_1_would_be_caught(monkeypatch: pytest.MonkeyPatch) -> None:
-    """One witness instead of f + 1 (A2): a forged claim of a later view wins."""
+    """One supporter instead of f + 1 (A2): a forged claim of a later view wins."""
     weaken(monkeypatch, new_view.choose_digest, ">= quorums.weak:", ">= 1:")
     assert losses() != []
 
@@ -145,7 +145,7 @@ def twice_in_q(replica: int) -> ViewChange:
     return ViewChange(2, 0, (GENESIS,), (PreparedClaim(1, Y, 1),), named, replica, 0)
 
 
-def test_correction_3_entries_of_one_message_are_one_witness() -> None:
+def test_correction_3_entries_of_one_message_are_one_supporter() -> None:
     """Fabric incremented a counter for each matching Q entry, and for each C entry: one liar who names a digest twice
     made up f + 1 = 2. Here such a VIEW-CHANGE is refused, and even if it were not, senders are counted."""
     stage = Stage(liars=(3,))
@@ -168,7 +168,7 @@ def test_correction_3_would_be_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     silent = [ViewChange(2, 0, (GENESIS,), (), (), replica, 0) for replica in range(3)]
     liar = ViewChange(2, 0, (GENESIS, FALSE, replace_claim(FALSE)), (), (), 3, 0)
     with monkeypatch.context() as weak:
-        weak.setattr(new_view, "_witnesses", lambda number, digest, view, known: len(twice_in_q(3).pre_prepared))
+        weak.setattr(new_view, "_supporters", lambda number, digest, view, known: len(twice_in_q(3).pre_prepared))
         choice = compute_new_view([*silent, twice_in_q(3)], FOUR, 8)
         assert isinstance(choice, Choice)
         assert choice.chosen[0].digest == Y

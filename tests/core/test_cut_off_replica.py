@@ -118,8 +118,8 @@ def test_nv_9_a_primary_that_signs_two_new_views_does_not_halt_the_group() -> No
         group.receive(CUT_OFF, sealed)
     said[CUT_OFF] = group.core(CUT_OFF).views.view_changes[CUT_OFF]
 
-    def new_view(senders: tuple[int, ...], witnessed: tuple[PrePreparedClaim, ...]) -> NewView:
-        own = ViewChange(6, 0, said[0][0].checkpoints, (), witnessed, LIAR, 0)
+    def new_view(senders: tuple[int, ...], supported: tuple[PrePreparedClaim, ...]) -> NewView:
+        own = ViewChange(6, 0, said[0][0].checkpoints, (), supported, LIAR, 0)
         parts = [*(said[sender] for sender in senders), (own, group.authenticators[LIAR].seal(own))]
         choice = compute_new_view([one for one, _ in parts], group.core(0).quorums, group.core(0).log.window)
         return NewView(6, tuple(sealed for _, sealed in parts), choice.checkpoint, choice.chosen, LIAR, 0)

@@ -232,7 +232,7 @@ class Model:
 
     def lies(self, view: int) -> Iterator[ViewChange]:
         """Every VIEW-CHANGE that the liar can sign, as far as rules A and B tell them apart. Its Q matters only as a
-        witness for the digest that is chosen, so it names one digest in the latest view, or none."""
+        supporter for the digest that is chosen, so it names one digest in the latest view, or none."""
         claims = [(), *product(self.digests, range(view + 1))]
         for prepared, named in product(claims, [(), *([(digest, view)] for digest in self.digests)]):
             yield said(LIAR, prepared, named)

@@ -110,7 +110,7 @@ class TestRuleA:
         assert digests(choose(messages)) == [Y]
 
     def test_nv_a1_a_lower_view_waits_while_a_higher_one_may_have_committed(self) -> None:
-        """Y is claimed in view 5 without witnesses; X in 3 is contradicted: with three of four S does not say."""
+        """Y is claimed in view 5 without supporters; X in 3 is contradicted: with three of four S does not say."""
         messages = [said(0, [(1, X, 3)]), said(1, [(1, Y, 5)]), said(2, (), [(1, X, 3)])]
         assert isinstance(choose(messages), Undecided)
         assert digests(choose([*messages, said(3, (), [(1, X, 3)])])) == [X]
@@ -120,7 +120,7 @@ class TestRuleA:
         messages = [said(0, [(1, X, 3)]), said(1, [(1, Y, 3)]), said(2, (), [(1, X, 3)])]
         assert isinstance(choose(messages), Undecided)
 
-    def test_nv_a2_a_forged_p_entry_without_witnesses_is_not_chosen(self) -> None:
+    def test_nv_a2_a_forged_p_entry_without_supporters_is_not_chosen(self) -> None:
         """A2: f + 1 pre-prepared it in that view or a later one; "without A2 one forged P entry with a high view
         would win
         A1 trivially" (B8). The fourth VIEW-CHANGE makes it null."""
@@ -128,12 +128,12 @@ class TestRuleA:
         assert isinstance(choose(messages), Undecided)
         assert digests(choose([*messages, said(3)])) == []
 
-    def test_nv_a2_witnesses_of_an_earlier_view_do_not_count(self) -> None:
+    def test_nv_a2_supporters_of_an_earlier_view_do_not_count(self) -> None:
         """v' >= v."""
         messages = [said(0, [(1, X, 5)]), said(1, (), [(1, X, 4)]), said(2, (), [(1, X, 4)])]
         assert isinstance(choose(messages), Undecided)
 
-    def test_nv_a2_duplicate_q_entries_of_one_sender_are_one_witness(self) -> None:
+    def test_nv_a2_duplicate_q_entries_of_one_sender_are_one_supporter(self) -> None:
         """Facts 2.6 point 3: Fabric increments per entry; one liar fakes f + 1 when f = 1."""
         liar = said(0, [(1, X, 5)], [(1, X, 5), (1, X, 6)])
         assert isinstance(choose([liar, said(1), said(2)]), Undecided)
@@ -380,7 +380,7 @@ def test_a_weakened_rule_loses_what_committed(replica_count: int, monkeypatch: p
 
     assert not breaks()
     with monkeypatch.context() as patch:
-        patch.setattr(rules, "_witnesses", lambda *_: 99)
+        patch.setattr(rules, "_supporters", lambda *_: 99)
         assert breaks()
 
 

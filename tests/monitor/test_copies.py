@@ -18,8 +18,8 @@ def denied(answers):
 
 
 @pytest.mark.parametrize("is_linked", [True, False], ids=["the original has the links", "the copy has them"])
-@pytest.mark.parametrize(("twice", "witnesses"), [(1, "replica 0"), (3, "replicas 0, 1 and 2")])
-def test_a_replica_that_runs_twice_is_named_and_counts_as_failed(twice, witnesses, is_linked):
+@pytest.mark.parametrize(("twice", "reporters"), [(1, "replica 0"), (3, "replicas 0, 1 and 2")])
+def test_a_replica_that_runs_twice_is_named_and_counts_as_failed(twice, reporters, is_linked):
     answers = cut(answers_of(4), *([] if is_linked else [(lower, twice) for lower in range(twice)]))
     for lower in range(twice):
         answers[lower]["duplicates"] = [twice]
@@ -27,7 +27,7 @@ def test_a_replica_that_runs_twice_is_named_and_counts_as_failed(twice, witnesse
     health = health_of(CONFIGURATION, answers)
 
     [problem] = health.problems
-    assert f"replica {twice} runs twice, according to {witnesses}:" in problem
+    assert f"replica {twice} runs twice, according to {reporters}:" in problem
     assert health.faults_left == 0
     assert denied(answers)["links"] == problem
 

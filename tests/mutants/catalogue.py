@@ -223,7 +223,7 @@ MUTANTS = [
     mutant(
         "A2 dropped: one claim is enough",
         NEW + "choose_digest",
-        "_witnesses(sequence_number, digest, view, known) >= quorums.weak",
+        "_supporters(sequence_number, digest, view, known) >= quorums.weak",
         "True",
         "churn",
         "forge-prepared",

@@ -87,7 +87,7 @@ def advance_to(stage: Stage, view: int) -> None:
 
 def prepared_alone() -> Stage:
     """Replica 0 alone prepares a request in view 0. View 1 begins without hearing it; then replica 3 is heard no more,
-    so view 2 needs what replica 0 claims, and a witness in Q of somebody else."""
+    so view 2 needs what replica 0 claims, and a supporter in Q of somebody else."""
     stage = Stage(liars=(3,))
     stage.open()
     stage.reaches = lambda sender, receiver, message: (

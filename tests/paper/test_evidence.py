@@ -25,9 +25,9 @@ from quorate.monitor.answers import Replica
 from quorate.monitor.replica_metrics import ReplicaMetrics
 from quorate.net.handshake import Peer
 from quorate.proofs import observations
+from quorate.proofs.detector import VIEWS_KEPT, OffenceDetector
 from quorate.proofs.evidence import Offence, verify
 from quorate.proofs.store import EvidenceStore
-from quorate.proofs.witness import VIEWS_KEPT, Witness
 from quorate.runtime.assembly import Assembly
 from support.core.group import configuration_of, key_pair
 from support.proofs import START, evidence_of, sealed, view_change, with_members
@@ -62,9 +62,9 @@ RIGHT = new_view()
         ([NewConfiguration(A, 1, 0), NewConfiguration(B, 1, 0)], Offence.TWO_CONFIGURATIONS),
     ],
 )
-def test_proof_4_a_witness_finds_each_offence_and_keys_of_any_time_verify_it(messages, offence):
-    witness = Witness(FIRST)
-    [found] = [one for message in messages for one in witness.see(message, sealed(FIRST, message))]
+def test_proof_4_a_detector_finds_each_offence_and_keys_of_any_time_verify_it(messages, offence):
+    detector = OffenceDetector(FIRST)
+    [found] = [one for message in messages for one in detector.see(message, sealed(FIRST, message))]
     for trusted in (FIRST, with_members(LATER, 5, 6, 7, 8)):
         proved = verify(found.to_bytes(), trusted)
         assert (proved.charge.offence, proved.key) == (offence, FIRST.replicas[1].public_key)
@@ -115,17 +115,17 @@ def test_proof_4_the_judge_objects_to_evidence_against_a_correct_replica():
 
 
 def test_proof_5_a_view_change_inside_a_new_view_is_compared_too():
-    witness = Witness(FIRST)
-    assert witness.see(view_change(2), sealed(FIRST, view_change(2))) == []
-    [found] = witness.see(RIGHT, sealed(FIRST, RIGHT))
+    detector = OffenceDetector(FIRST)
+    assert detector.see(view_change(2), sealed(FIRST, view_change(2))) == []
+    [found] = detector.see(RIGHT, sealed(FIRST, RIGHT))
     assert found.charge[:2] == (Offence.TWO_VIEW_CHANGES, 2)
 
 
 def test_proof_5_a_flood_leaves_one_piece_and_a_few_frames(tmp_path):
-    witness, store = Witness(FIRST), EvidenceStore(tmp_path, FIRST)
+    detector, store = OffenceDetector(FIRST), EvidenceStore(tmp_path, FIRST)
     flood = [view_change(3, view, prepared) for view in range(1, 20) for prepared in ((), (1,))]
-    [found] = [one for message in flood for one in witness.see(message, sealed(FIRST, message))]
-    assert [len(frames) for frames in witness._frames.values()] == [VIEWS_KEPT]
+    [found] = [one for message in flood for one in detector.see(message, sealed(FIRST, message))]
+    assert [len(frames) for frames in detector._frames.values()] == [VIEWS_KEPT]
     assert [store.keep(found), store.keep(found)] == [True, False]
     assert [store.verified(name).frames for name in store.names()] == [found.frames]
     assert EvidenceStore(tmp_path, replace(FIRST, incarnation="33" * 16)).names() == []

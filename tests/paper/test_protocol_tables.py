@@ -124,13 +124,13 @@ def test_every_rule_that_rust_has_names_its_function() -> None:
     function is the one that the page has to name."""
     cited = set(ID.findall("".join(rust_modules().values())))
     assert cited <= {row[0] for row in RULES if rust_functions_of(row)}
-    twins: dict[str, set[str]] = {}
+    counterparts: dict[str, set[str]] = {}
     for module, text in rust_modules().items():
         for python, function in re.findall(r"/// `(\w+\.\w+)`.*\n(?: *(?:///|#).*\n)* *(?:pub )?fn (\w+)", text):
-            twins.setdefault(python, set()).add(f"{module}::{function}")
-    assert len(twins) > 40
+            counterparts.setdefault(python, set()).add(f"{module}::{function}")
+    assert len(counterparts) > 40
     for row in RULES:
-        found = twins.get(".".join(row[3].strip("`").split(".")[-2:]))
+        found = counterparts.get(".".join(row[3].strip("`").split(".")[-2:]))
         assert found is None or found & set(rust_functions_of(row)), (row[0], found)
 
 

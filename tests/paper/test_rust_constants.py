@@ -68,7 +68,8 @@ SAME_NAME = {
         "messages.reads": "READ_OPERATIONS_MAX",
     },
 }
-"""By Rust file and Python module the constants of both. One whose comment names its Python twin need not be listed."""
+"""By Rust file and Python module the constants of both. One whose comment names its Python counterpart need not be
+listed."""
 UNRELATED = {
     "redis/parsing:LONGEST_NUMBER",
     "replica/allowance:SAVED_MAX",

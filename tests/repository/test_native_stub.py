@@ -20,7 +20,7 @@ import quorate_native
 
 STUB = ast.parse((Path(__file__).parents[2] / "native" / "quorate_native.pyi").read_text())
 CLASSES = [node for node in STUB.body if isinstance(node, ast.ClassDef) and hasattr(quorate_native, node.name)]
-TWINS = {"CallLog": CallLog, "OperationQueue": OperationQueue, "Replay": Replay, "Table": Table}
+COUNTERPARTS = {"CallLog": CallLog, "OperationQueue": OperationQueue, "Replay": Replay, "Table": Table}
 """The stub says that these are like the Python classes whose work they do."""
 
 
@@ -57,7 +57,7 @@ def parameters_of(function):
 def test_names_and_parameters_are_the_same(node):
     real = quorate_native if node is STUB else getattr(quorate_native, node.name)
     members = declared(node.body)
-    assert public(members) == public(vars(real)) - set(TWINS)
+    assert public(members) == public(vars(real)) - set(COUNTERPARTS)
     for name, member in members.items():
         assert hasattr(real, name), name
         if not isinstance(member, ast.FunctionDef):
@@ -71,6 +71,6 @@ def test_names_and_parameters_are_the_same(node):
             assert [stub[place] if place in unused else one for place, one in enumerate(found)] == stub, name
 
 
-@pytest.mark.parametrize("name", TWINS)
-def test_a_twin_has_the_methods_of_its_python_class(name):
-    assert public(vars(TWINS[name])) <= public(dir(getattr(quorate_native, name)))
+@pytest.mark.parametrize("name", COUNTERPARTS)
+def test_a_native_class_has_the_methods_of_its_python_class(name):
+    assert public(vars(COUNTERPARTS[name])) <= public(dir(getattr(quorate_native, name)))

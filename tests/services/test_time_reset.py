@@ -1,4 +1,4 @@
-"""After TIME-4 each service behaves as its twin does, whose time was never wrong."""
+"""After TIME-4 each service behaves like a control whose time was never wrong."""
 
 from datetime import UTC, datetime, timedelta
 from random import Random
@@ -57,12 +57,12 @@ def absolute_command(draw, now, payloads):
 
 @pytest.mark.parametrize("seed", range(5))
 def test_redis(seed):
-    draw, subject, twin = Random(seed), Subject(), Subject()
+    draw, subject, control = Random(seed), Subject(), Subject()
 
     def compare(*command):
-        assert subject.ask(*command) == twin.ask(*command), command
+        assert subject.ask(*command) == control.ask(*command), command
         step = draw.randrange(SECOND // 2)
-        subject.time, twin.time = subject.time + step, twin.time + step
+        subject.time, control.time = subject.time + step, control.time + step
 
     subject.time += 2 * AHEAD
     compare("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
@@ -72,11 +72,11 @@ def test_redis(seed):
             compare(*relative_command(draw))
         set_back(subject)
     subject = subject.successor()
-    payloads = {key: twin.ask("DUMP", key).partition(b"\r\n")[2][:-2] for key in ("text", "s")}
+    payloads = {key: control.ask("DUMP", key).partition(b"\r\n")[2][:-2] for key in ("text", "s")}
     for _ in range(100):
         compare(*relative_command(draw))
-        compare(*absolute_command(draw, twin.time // 1000, payloads))
-        assert subject.service.next_deadline() == twin.service.next_deadline()
+        compare(*absolute_command(draw, control.time // 1000, payloads))
+        assert subject.service.next_deadline() == control.service.next_deadline()
 
 
 LEASES = {
@@ -90,15 +90,15 @@ LEASES = {
 @pytest.mark.parametrize("kind", LEASES)
 def test_leases_of_classes(kind):
     now = datetime(2030, 1, 1, tzinfo=UTC)
-    subject, twin = LocalCluster(now=now + timedelta(microseconds=AHEAD)), LocalCluster(now=now)
-    for cluster in (subject, twin):
+    subject, control = LocalCluster(now=now + timedelta(microseconds=AHEAD)), LocalCluster(now=now)
+    for cluster in (subject, control):
         cluster.open(quorate.Queue[int], "a").put(1)
         assert LEASES[kind](cluster, 0)
     set_back(subject.clock)
     for step in range(1, 10):
-        for cluster in (subject, twin):
+        for cluster in (subject, control):
             cluster.advance(3)
-        assert LEASES[kind](subject, step) == LEASES[kind](twin, step)
+        assert LEASES[kind](subject, step) == LEASES[kind](control, step)
 
 
 def test_tokens_leap_at_a_restore_although_an_earlier_one_had_a_later_time():

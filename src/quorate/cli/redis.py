@@ -28,12 +28,12 @@ from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.host.writing import put_in_place, refuse_existing
 from quorate.redis.migration.comparing import Comparison, compare_all
+from quorate.redis.migration.endpoint import ClusterEndpoint, Endpoint, MovingFailed, sizes, why_partial
 from quorate.redis.migration.fetching import CannotKeep, ignore, libraries_of
 from quorate.redis.migration.file import write_file
 from quorate.redis.migration.omissions import Omissions
-from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, sizes, why_partial
 from quorate.redis.migration.reading import Reading, read_all
-from quorate.redis.migration.server import SCHEMES, ServerPlace, TlsFiles, parse_url
+from quorate.redis.migration.server import SCHEMES, ServerEndpoint, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
 from quorate.text.wording import counted, printable
 
@@ -115,7 +115,7 @@ def import_(
     """
     _check(directory)
 
-    async def copy(stack: AsyncExitStack, cluster: Place, tracker: CopyProgress) -> Comparison:
+    async def copy(stack: AsyncExitStack, cluster: Endpoint, tracker: CopyProgress) -> Comparison:
         origin = await _server(stack, source, tls)
         path = Path(source)
         if origin is None and not path.is_file():
@@ -156,7 +156,7 @@ def export(target: str, directory: Path, may_replace: bool, may_skip: bool, as_j
     if not target.startswith(SCHEMES):
         refuse_existing(Path(target), may_replace)
 
-    async def copy(stack: AsyncExitStack, cluster: Place, tracker: CopyProgress) -> Comparison:
+    async def copy(stack: AsyncExitStack, cluster: Endpoint, tracker: CopyProgress) -> Comparison:
         server = await _server(stack, target, tls)
         reading = Reading(cluster.name, cluster)
         if server is None:
@@ -195,7 +195,7 @@ class CopyProgress:
         self._progress.update(self._bar, completed=done, description=f"{self.step}: {counted(self.keys, 'key')}")
 
 
-Copy = Callable[[AsyncExitStack, Place, CopyProgress], Awaitable[Comparison]]
+Copy = Callable[[AsyncExitStack, Endpoint, CopyProgress], Awaitable[Comparison]]
 
 
 def _check(directory: Path) -> None:
@@ -204,15 +204,15 @@ def _check(directory: Path) -> None:
         raise ConfigurationError(f"{directory} belongs to a cluster that replicates {service}, not {_REDIS}")
 
 
-async def _server(stack: AsyncExitStack, address: str, tls: dict[str, Path | None]) -> ServerPlace | None:
+async def _server(stack: AsyncExitStack, address: str, tls: dict[str, Path | None]) -> ServerEndpoint | None:
     """Connect to a Redis URL, or return None if *address* is a file name."""
     if not address.startswith(SCHEMES):
         return None
     files = TlsFiles(tls["tls_ca"], tls["tls_cert"], tls["tls_key"])
-    return await stack.enter_async_context(ServerPlace(parse_url(address), files))
+    return await stack.enter_async_context(ServerEndpoint(parse_url(address), files))
 
 
-async def _refuse_data(place: Place, may_replace: bool) -> None:
+async def _refuse_data(place: Endpoint, may_replace: bool) -> None:
     """Raise ConfigurationError if the target has data, unless *may_replace*."""
     if may_replace:
         return
@@ -224,7 +224,7 @@ async def _refuse_data(place: Place, may_replace: bool) -> None:
         )
 
 
-async def _refuse_partial(server: Place | None, may_be_partial: bool) -> None:
+async def _refuse_partial(server: Endpoint | None, may_be_partial: bool) -> None:
     """Raise MovingFailed if the source is a server that may have only a part of the data, unless *may_be_partial*."""
     if server is not None and not may_be_partial and (why := await why_partial(server)):
         raise MovingFailed(f"{server.name} {why}. To copy just what this server has, add --this-server-only")
@@ -243,7 +243,7 @@ async def _refuse_unsupported(reading: Reading, tracker: CopyProgress) -> None:
         raise MovingFailed(f"nothing was copied, since {items} of {reading.name} cannot be kept. {_HOW_TO_SKIP}")
 
 
-async def _write_and_compare(reading: Reading, target: Place, tracker: CopyProgress, may_skip: bool) -> Comparison:
+async def _write_and_compare(reading: Reading, target: Endpoint, tracker: CopyProgress, may_skip: bool) -> Comparison:
     try:
         await write_all(
             reading._replace(skip=tracker.skipped.add) if may_skip else reading, target, tracker.begin("copying")
@@ -283,7 +283,7 @@ def _run(directory: Path, copy: Copy, as_json: bool) -> None:
 async def _copy(directory: Path, copy: Copy, tracker: CopyProgress) -> Comparison:
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(connect(directory, CONNECT_SECONDS))
-        cluster = ClusterPlace(client, largest_operation(client.configuration))
+        cluster = ClusterEndpoint(client, largest_operation(client.configuration))
         return await copy(stack, cluster, tracker)
 
 

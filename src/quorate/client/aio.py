@@ -374,7 +374,7 @@ class AsyncClient:
         first use and closes with this client. While it reaches fewer replicas, this client is returned instead.
         """
         if self._bulk is None and not self._is_closed:
-            self._bulk = self._twin()
+            self._bulk = self._clone()
         return self if self._bulk is None or len(self._bulk.connected) < len(self.connected) else self._bulk
 
     @property
@@ -404,14 +404,14 @@ class AsyncClient:
     @asynccontextmanager
     async def again(self) -> AsyncIterator[AsyncClient]:
         """Create a client with the same key and limits for another event loop. It does not wait for links."""
-        client = self._twin()
+        client = self._clone()
         try:
             yield client
         finally:
             client.close()
             await client.wait_closed()
 
-    def _twin(self) -> AsyncClient:
+    def _clone(self) -> AsyncClient:
         key_pair, limits, link_limits, credentials = self._made_of
         return AsyncClient(key_pair, self.configuration, limits, link_limits, credentials)
 

@@ -123,7 +123,7 @@ def choose_digest(sequence_number: int, known: _Known, quorums: Quorums) -> byte
             1 for claim in claims.values() if claim.view > view or (claim.view == view and claim.digest != digest)
         )
         is_unopposed = remembering - contradicting >= quorums.quorum  # A1
-        if is_unopposed and _witnesses(sequence_number, digest, view, known) >= quorums.weak:  # A2
+        if is_unopposed and _supporters(sequence_number, digest, view, known) >= quorums.weak:  # A2
             return digest
     return NULL_DIGEST if _allows_null(sequence_number, known, quorums) else None
 
@@ -161,7 +161,7 @@ def refuted(claims: Iterable[PreparedClaim], message: NewView) -> list[int]:
     return [claim.sequence_number for claim in claims if is_refuted(claim, message.view, choice)]
 
 
-def _witnesses(sequence_number: int, digest: bytes, view: int, known: _Known) -> int:
+def _supporters(sequence_number: int, digest: bytes, view: int, known: _Known) -> int:
     named = known.pre_prepared.get(sequence_number, {})
     return sum(1 for views in named.values() if views.get(digest, -1) >= view)
 

@@ -18,7 +18,7 @@ pre-prepared d in view v. Look at one of them, and at the view w that it entered
   pre-prepared another one, so that digest is not forgotten, and no claim has a later view.
 - Otherwise this NEW-VIEW refutes the claim, and its owner strikes it (`answer`, `learn`).
 
-So the claim with the highest view that remains has f + 1 witnesses, and rule A chooses it. If none remains, rule B
+So the claim with the highest view that remains has f + 1 supporters, and rule A chooses it. If none remains, rule B
 chooses null. Liars change nothing: A1, A2 and B each count what the correct replicas say, and these are a quorum. Nor
 does it matter how many NEW-VIEWs a primary signs for its view, as each one is a proof by itself.
 """

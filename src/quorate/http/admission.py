@@ -22,8 +22,8 @@ GRACE_SECONDS: Final = 3
 Abort = Callable[[], None]
 
 
-class _Place(NamedTuple):
-    """A place among the unauthenticated connections."""
+class _Slot(NamedTuple):
+    """A slot among the unauthenticated connections."""
 
     host: str
     since: float
@@ -42,7 +42,7 @@ class Admission:
         self._readable: Final[dict[socket.socket, str]] = {}
         """The host of each waiting socket that has sent something, oldest first."""
         self._has_readable: Final = asyncio.Event()
-        self._unauthenticated: Final[dict[Abort, _Place]] = {}
+        self._unauthenticated: Final[dict[Abort, _Slot]] = {}
         """The place of each connection, oldest first, by the function that closes it."""
 
     async def run(self, listeners: list[socket.socket]) -> None:
@@ -59,7 +59,7 @@ class Admission:
         """Count a connection as unauthenticated. *abort* must close it, and call `release`."""
         if abort not in self._unauthenticated:
             deadline = self._loop.call_later(UNAUTHENTICATED_SECONDS, abort)
-            self._unauthenticated[abort] = _Place(host, self._loop.time(), deadline)
+            self._unauthenticated[abort] = _Slot(host, self._loop.time(), deadline)
 
     def is_restricted(self, abort: Abort) -> bool:
         """Whether a connection counts as unauthenticated."""

@@ -84,9 +84,9 @@ def describe_links(dead: Mapping[Pair, Reason]) -> Iterator[str]:
     """Report each replica with dead links as a problem."""
     contested = [pair for pair, why in dead.items() if why.code is Code.DUPLICATE]
     for replica in sorted({dialer for _, dialer in contested}):
-        witnesses = name_replicas([listener for listener, dialer in contested if dialer == replica])
+        reporters = name_replicas([listener for listener, dialer in contested if dialer == replica])
         yield (
-            f"replica {replica} runs twice, according to {witnesses}: two processes with its key take each other's "
+            f"replica {replica} runs twice, according to {reporters}: two processes with its key take each other's "
             f"links. Stop the copy, such as a cloned machine, and see {MANUAL}/operations/trouble.md"
         )
     for replica, pairs in culprits(dead.keys() - contested):

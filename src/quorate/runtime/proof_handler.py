@@ -18,11 +18,11 @@ from quorate.folders.folder import ReplicaFolder
 from quorate.messages.proofs import Attest, Attestation, Complaint, FetchEvidence, ForProofs
 from quorate.messages.protocol import Inspection
 from quorate.messages.report import Report
+from quorate.proofs.detector import WATCHED, OffenceDetector
 from quorate.proofs.evidence import Evidence
 from quorate.proofs.observations import Observations, is_from_sender
 from quorate.proofs.signer import RateLimit, ReceiptSigner
 from quorate.proofs.store import EvidenceStore
-from quorate.proofs.witness import WATCHED, Witness
 from quorate.runtime.driver import Outlet
 from quorate.runtime.ports import Link
 from quorate.runtime.telemetry import Telemetry
@@ -48,7 +48,7 @@ class ProofHandler:
         self._authenticator, self._driver, self._telemetry = authenticator, driver, telemetry
         self._signer: ReceiptSigner[Link] = ReceiptSigner(folder.key_pair, configuration, replica)
         self._answers: list[tuple[Link, Attest, Attestation | int]] = []
-        self._witness = Witness(configuration)
+        self._detector = OffenceDetector(configuration)
         self._store = EvidenceStore(folder.path, configuration)
         self._observations = Observations(configuration.replica_count)
         self._limit = RateLimit(_PER_SECOND, _BURST)
@@ -79,7 +79,7 @@ class ProofHandler:
         if self._replica.refusals_of(peer) > refusals and is_from_sender(peer, opened.message):
             self._observations.object_to(peer, now)
         if type(opened.message) in WATCHED:
-            for evidence in self._witness.see(opened.message, opened.frame):
+            for evidence in self._detector.see(opened.message, opened.frame):
                 writing = asyncio.get_running_loop().run_in_executor(None, self._store.keep, evidence)
                 writing.add_done_callback(partial(self._log, evidence))
 

@@ -11,7 +11,7 @@ import pytest
 
 from quorate.core import admission, recoveries, view_change
 from quorate.core.suspicion import timers
-from quorate.lab.attack import witness
+from quorate.lab.attack import sampler
 from quorate.lab.run_file import recorder
 from quorate.lab.sim import workload
 
@@ -20,7 +20,7 @@ CODES = dict(re.findall(r'^  \["(.+)", "(.+)"\],$', (STATIC / "codes.js").read_t
 WRITERS = {
     workload: {"request", "result", "error"},
     recorder: {"not-authentic"},
-    witness: {"not-authentic", "wrong-sender"},
+    sampler: {"not-authentic", "wrong-sender"},
     admission: {"above-watermark", "past-view", "bad-view-changes"},
     recoveries: {"not-a-client"},
     view_change: {"bad-view-changes", "bad-new-view", "joined"},

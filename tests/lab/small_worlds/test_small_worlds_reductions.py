@@ -64,13 +64,13 @@ def test_brute_force_concludes_the_same(bounds: Bounds) -> None:
 
 
 def test_names_of_backups_say_nothing() -> None:
-    """With the twins merged the same is concluded, but for their names."""
+    """With the symmetric replicas merged the same is concluded, but for their names."""
     bounds = Bounds(views=1, traitors=(1,))
-    assert bounds.twins == (2, 3)
+    assert bounds.symmetric == (2, 3)
 
     merged, whole = conclusions(World(bounds)), conclusions(World(bounds, use_symmetry=False))
 
-    both = {(first, *twins) for first, *pair in merged for twins in permutations(pair)}
+    both = {(first, *symmetric) for first, *pair in merged for symmetric in permutations(pair)}
     assert both == whole
 
 

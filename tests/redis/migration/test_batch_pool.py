@@ -5,7 +5,7 @@ import gc
 
 import pytest
 
-from quorate.redis.migration.place import MovingFailed
+from quorate.redis.migration.endpoint import MovingFailed
 from quorate.redis.migration.writing import BatchPool
 
 

@@ -16,10 +16,10 @@ from quorate.redis import rdb
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.limits import Limits
 from quorate.redis.migration.comparing import Comparison, compare_all
+from quorate.redis.migration.endpoint import ClusterEndpoint, MovingFailed, sizes
 from quorate.redis.migration.file import write_file
-from quorate.redis.migration.place import ClusterPlace, MovingFailed, sizes
 from quorate.redis.migration.reading import Reading
-from quorate.redis.migration.server import PASSWORD_VARIABLE, ServerPlace, TlsFiles, parse_url
+from quorate.redis.migration.server import PASSWORD_VARIABLE, ServerEndpoint, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
 from quorate.redis.rdb.checksum import checksum
 from support.redis.contents import EXPIRING, NEWER_COMMANDS, UNSUPPORTED, VALUES, commands_for
@@ -46,7 +46,7 @@ def filled(oracle: Any) -> Iterator[Any]:
 
 def test_everything_moves_there_and_back(filled: Any, redis_port: int, subject: Any, tmp_path: Path) -> None:
     async def move() -> list[Comparison]:
-        cluster, file = ClusterPlace(Service(subject)), tmp_path / "dump.rdb"
+        cluster, file = ClusterEndpoint(Service(subject)), tmp_path / "dump.rdb"
         async with server(redis_port) as place:
             reading = Reading(place.name, place)
             await write_all(reading, cluster, nothing)
@@ -69,7 +69,7 @@ def test_everything_moves_there_and_back(filled: Any, redis_port: int, subject: 
 
 def test_differences_are_found(filled: Any, redis_port: int, subject: Any) -> None:
     async def compare() -> Comparison:
-        cluster = ClusterPlace(Service(subject))
+        cluster = ClusterEndpoint(Service(subject))
         async with server(redis_port) as place:
             reading = Reading(place.name, place)
             await write_all(reading, cluster, nothing)
@@ -89,12 +89,12 @@ def test_what_can_be_read_of_a_damaged_file_is_written(subject: Any, tmp_path: P
     async def read(size: int | None) -> None:
         path = tmp_path / "damaged.rdb"
         path.write_bytes(whole[:size])
-        await write_all(Reading("file", path), ClusterPlace(Service(subject)), nothing)
+        await write_all(Reading("file", path), ClusterEndpoint(Service(subject)), nothing)
 
     async def fill() -> bytes:
         subject.ask("MSET", *(part for number in range(2000) for part in (number, b"x" * 100)))
         out = BytesIO()
-        await write_file(Reading("cluster", ClusterPlace(Service(subject))), out, nothing)
+        await write_file(Reading("cluster", ClusterEndpoint(Service(subject))), out, nothing)
         subject.ask("FLUSHALL")
         return out.getvalue()
 
@@ -110,7 +110,7 @@ def test_what_can_be_read_of_a_damaged_file_is_written(subject: Any, tmp_path: P
 
 def test_a_server_that_refuses_is_named(oracle: Any, redis_port: int, monkeypatch: pytest.MonkeyPatch) -> None:
     async def count(url: str) -> int:
-        async with ServerPlace(parse_url(url), TlsFiles()) as place:
+        async with ServerEndpoint(parse_url(url), TlsFiles()) as place:
             return sum((await sizes(place)).values())
 
     oracle.ask("SET", "key", "value")
@@ -134,7 +134,7 @@ def test_counters_count_alike_there_and_back(oracle: Any, redis_port: int, new_s
     subject, counts = new_subject(), (0, 3, 70, 900, 5000)
 
     async def scenario() -> None:
-        cluster = ClusterPlace(Service(subject))
+        cluster = ClusterEndpoint(Service(subject))
         async with server(redis_port) as place:
             assert (await move(place, cluster)).is_equal
             assert [subject.ask("PFCOUNT", key) for key in counts] == before
@@ -192,7 +192,7 @@ def test_what_a_server_has_besides_is_named(
 ) -> None:
     async def scenario(skipped: list[rdb.Skipped] | None) -> None:
         async with server(redis_port) as place:
-            await move(Altered(place, replies), ClusterPlace(Service(subject)), skipped)
+            await move(Altered(place, replies), ClusterEndpoint(Service(subject)), skipped)
 
     oracle.ask("HSET", "key", "field", 1)
     with pytest.raises(MovingFailed, match="cannot keep " + named):
@@ -206,7 +206,7 @@ def test_what_a_server_has_besides_is_named(
 @pytest.mark.parametrize("is_from_file", [False, True])
 def test_data_move_between_newer_servers_and_the_cluster(name, is_from_file, subject, newer_server, tmp_path):
     async def scenario() -> None:
-        cluster, skipped = ClusterPlace(Service(subject)), []
+        cluster, skipped = ClusterEndpoint(Service(subject)), []
         async with server(oracle.port) as place:
             await place.run(0, [command for key, value in VALUES.items() for command in commands_for(key, value)])
             await place.run(0, [command.encode().split() for command in NEWER_COMMANDS])
@@ -237,7 +237,7 @@ def test_data_move_between_newer_servers_and_the_cluster(name, is_from_file, sub
 
 def test_fields_that_expire_are_named_if_the_target_is_too_old(oracle, redis_port, subject):
     async def scenario() -> None:
-        cluster = ClusterPlace(Service(subject))
+        cluster = ClusterEndpoint(Service(subject))
         async with server(redis_port) as place:
             with pytest.raises(MovingFailed, match=r"cannot keep the key 'h' .* fields that expire, .*Redis 7\.4"):
                 await move(cluster, place)
@@ -264,7 +264,7 @@ def test_a_comparison_looks_at_the_deadlines_of_fields(copy, is_equal):
 def test_a_batch_may_need_more_than_one_budget_of_work(oracle: Any, redis_port: int, subject: Any) -> None:
     async def scenario() -> Comparison:
         async with server(redis_port) as place:
-            return await move(place, ClusterPlace(Service(subject)))
+            return await move(place, ClusterEndpoint(Service(subject)))
 
     subject.service = RedisService(Limits(work=1_000_000))
     for number in range(300):

@@ -15,9 +15,9 @@ from quorate.redis.engine import RedisService
 from quorate.redis.engine.limits import Limits
 from quorate.redis.migration import pieces, stream_commands
 from quorate.redis.migration.comparing import compare_all
+from quorate.redis.migration.endpoint import ClusterEndpoint, Command, MovingFailed
 from quorate.redis.migration.fetching import fetch
 from quorate.redis.migration.file import write_file
-from quorate.redis.migration.place import ClusterPlace, Command, MovingFailed
 from quorate.redis.migration.reading import Reading
 from quorate.redis.migration.writing import write_all
 from support.redis.migration import IN_2050, Service, move, nothing, server
@@ -53,7 +53,7 @@ KEYS = [b"list", b"set", b"hash", b"zset", b"stream", b"drained", b"uneven", b"w
 ROOM = 300_000
 
 
-class Narrow(ClusterPlace):
+class Narrow(ClusterEndpoint):
     """A cluster that takes and gives nothing large."""
 
     def __init__(self, subject: Any) -> None:
@@ -153,7 +153,7 @@ def test_a_pending_entry_that_vanished_without_a_trace_is_kept(subject: Any, tmp
 
 @pytest.mark.parametrize("key", [b"list", b"stream"])
 def test_a_key_that_expires_between_two_pieces_is_gone(subject: Any, monkeypatch: Any, key: bytes) -> None:
-    class Expiring(ClusterPlace):
+    class Expiring(ClusterEndpoint):
         async def run(self, database: int, commands: Sequence[Command], *, only_reads: bool = False) -> list[Any]:
             replies = await super().run(database, commands)
             if commands[-1][0].endswith(b"RANGE"):

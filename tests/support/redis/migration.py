@@ -8,7 +8,7 @@ from typing import Any
 from quorate.redis import rdb
 from quorate.redis.migration.comparing import Comparison, compare_all
 from quorate.redis.migration.reading import Reading
-from quorate.redis.migration.server import ServerPlace, TlsFiles, parse_url
+from quorate.redis.migration.server import ServerEndpoint, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
 
 IN_2050 = 2_524_608_000_000
@@ -33,8 +33,8 @@ def nothing(keys: int, done: float) -> None:
     """Nobody wants to know how far it is."""
 
 
-def server(port: int) -> ServerPlace:
-    return ServerPlace(parse_url(f"redis://127.0.0.1:{port}"), TlsFiles())
+def server(port: int) -> ServerEndpoint:
+    return ServerEndpoint(parse_url(f"redis://127.0.0.1:{port}"), TlsFiles())
 
 
 async def move(origin: Any, target: Any, skipped: list[rdb.Skipped] | None = None) -> Comparison:

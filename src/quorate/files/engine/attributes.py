@@ -7,7 +7,7 @@ from stat import S_IFMT, S_ISGID, S_ISLNK
 from msgspec.structs import replace
 
 from quorate.files.engine import contents, inodes, permissions
-from quorate.files.engine.execution import Execution
+from quorate.files.engine.execution import OperationContext
 from quorate.files.engine.inodes import Inode
 from quorate.files.engine.permissions import WRITE, acts_as_owner, acts_in_group
 from quorate.files.protocol.calls import Caller
@@ -16,16 +16,16 @@ from quorate.files.protocol.operations import NOW, Access, GetAttributes, SetAtt
 from quorate.files.protocol.results import Attributes, Change, Rights
 
 
-def get_attributes(run: Execution, operation: GetAttributes) -> Attributes:
+def get_attributes(run: OperationContext, operation: GetAttributes) -> Attributes:
     return run.inode(operation.inode).attributes
 
 
-def access(run: Execution, operation: Access) -> Rights:
+def access(run: OperationContext, operation: Access) -> Rights:
     inode = run.inode(operation.inode)
     return Rights(inode.attributes, permissions.rights(run.caller, inode))
 
 
-def set_attributes(run: Execution, operation: SetAttributes) -> Change:
+def set_attributes(run: OperationContext, operation: SetAttributes) -> Change:
     before = run.inode(operation.inode)
     need(operation.if_ctime in (None, before.ctime), Errno.ECANCELED)
     if operation.size is None:

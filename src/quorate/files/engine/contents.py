@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from quorate.files.engine import inodes, permissions, trees
-from quorate.files.engine.execution import Execution
+from quorate.files.engine.execution import OperationContext
 from quorate.files.engine.inodes import Inode
 from quorate.files.engine.permissions import READ, WRITE
 from quorate.files.engine.transaction import Transaction
@@ -24,7 +24,7 @@ _HOLE: Final = 0, Store.digest_of(0, b"")
 _Piece = tuple[int, int, int]
 
 
-def read(run: Execution, operation: operations.Read) -> Data:
+def read(run: OperationContext, operation: operations.Read) -> Data:
     inode, pieces = _to_read(run, operation)
     parts = [
         trees.read(run.tx, inode.contents, index)[start:stop].ljust(stop - start, b"\0")
@@ -33,7 +33,7 @@ def read(run: Execution, operation: operations.Read) -> Data:
     return Data(inode.attributes, b"".join(parts))
 
 
-def get_digests(run: Execution, operation: operations.GetDigests) -> Digests:
+def get_digests(run: OperationContext, operation: operations.GetDigests) -> Digests:
     inode, pieces = _to_read(run, operation)
     numbers = (trees.find(run.tx, inode.contents, index) for index, _, _ in pieces)
     return Digests(
@@ -41,26 +41,28 @@ def get_digests(run: Execution, operation: operations.GetDigests) -> Digests:
     )
 
 
-def read_blocks(run: Execution, operation: operations.ReadBlocks) -> Blocks:
+def read_blocks(run: OperationContext, operation: operations.ReadBlocks) -> Blocks:
     inode = run.inode(operation.inode)
     _need_file(run, inode, READ, operation.opened)
     indexes = range(operation.first, operation.first + operation.count)
     return Blocks(tuple(trees.read(run.tx, inode.contents, index) for index in indexes))
 
 
-def _to_read(run: Execution, operation: operations.Read | operations.GetDigests) -> tuple[Inode, Iterator[_Piece]]:
+def _to_read(
+    run: OperationContext, operation: operations.Read | operations.GetDigests
+) -> tuple[Inode, Iterator[_Piece]]:
     inode = run.inode(operation.inode)
     _need_file(run, inode, READ, operation.opened)
     end = min(operation.offset + min(operation.count, limits.TRANSFER_BYTES_MAX), inode.size)
     return inode, _pieces(operation.offset, end)
 
 
-def check_size(run: Execution, operation: operations.CheckSize) -> Done:
+def check_size(run: OperationContext, operation: operations.CheckSize) -> Done:
     need(run.inode(operation.inode).size >= operation.at_least, Errno.ECANCELED)
     return Done()
 
 
-def write(run: Execution, operation: operations.Write) -> Written:
+def write(run: OperationContext, operation: operations.Write) -> Written:
     inode, data = run.inode(operation.inode), operation.data
     _need_file(run, inode, WRITE, operation.opened)
     offset = inode.size if operation.offset is None else operation.offset
@@ -93,7 +95,7 @@ def _mtime_after(inode: Inode, time: int) -> int:
     return inode.mtime + 1 if time <= inode.mtime <= inode.ctime else time
 
 
-def allocate(run: Execution, operation: operations.Allocate) -> Change:
+def allocate(run: OperationContext, operation: operations.Allocate) -> Change:
     inode = run.inode(operation.inode)
     _need_file(run, inode, WRITE, operation.opened)
     end, tree = operation.offset + operation.count, inode.contents
@@ -105,7 +107,7 @@ def allocate(run: Execution, operation: operations.Allocate) -> Change:
     return inodes.change(inode, inodes.save(run.tx, _rewritten(run, inode, tree, max(inode.size, end))))
 
 
-def punch_hole(run: Execution, operation: operations.PunchHole) -> Change:
+def punch_hole(run: OperationContext, operation: operations.PunchHole) -> Change:
     inode = run.inode(operation.inode)
     _need_file(run, inode, WRITE, operation.opened)
     end = operation.offset + operation.count
@@ -114,18 +116,18 @@ def punch_hole(run: Execution, operation: operations.PunchHole) -> Change:
     return inodes.change(inode, inodes.save(run.tx, _rewritten(run, inode, tree, inode.size)))
 
 
-def resized(run: Execution, inode: Inode, size: int, opened: operations.Opened) -> Inode:
+def resized(run: OperationContext, inode: Inode, size: int, opened: operations.Opened) -> Inode:
     """Return the inode truncated or sparsely extended to *size*. The caller must save it."""
     _need_file(run, inode, WRITE, opened)
     return _rewritten(run, inode, _cleared(run.tx, inode.contents, size, trees.END * _BLOCK), size)
 
 
-def _need_file(run: Execution, inode: Inode, right: int, opened: operations.Opened) -> None:
+def _need_file(run: OperationContext, inode: Inode, right: int, opened: operations.Opened) -> None:
     need(S_ISREG(inode.mode), Errno.EISDIR if inode.is_directory else Errno.EINVAL)
     permissions.need_rights(run.caller, inode, right, opened)
 
 
-def _rewritten(run: Execution, inode: Inode, tree: trees.Tree, size: int) -> Inode:
+def _rewritten(run: OperationContext, inode: Inode, tree: trees.Tree, size: int) -> Inode:
     mode = permissions.mode_after_writing(run.caller, inode)
     return inodes.modified(replace(inode, contents=tree, size=size, mode=mode), run.now)
 

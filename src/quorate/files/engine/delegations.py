@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from quorate import features
 from quorate.files.engine import inodes, leases, schedule, volumes
-from quorate.files.engine.execution import VOLUME_NAMES, Execution
+from quorate.files.engine.execution import VOLUME_NAMES, OperationContext
 from quorate.files.engine.inodes import CLAIMS, INODES, Inode
 from quorate.files.engine.transaction import Stack, Table, Transaction
 from quorate.files.protocol import limits, operations
@@ -56,11 +56,11 @@ _VOLUMES: Final = Table("delegations", _Volume)
 _KEEPING: Final = Table("volumes with kept files", list[int], [])
 
 
-def get_delegations(run: Execution, operation: operations.GetDelegations) -> Delegations:
+def get_delegations(run: OperationContext, operation: operations.GetDelegations) -> Delegations:
     return _listed(_load(run.tx, run.inode(operation.inode).volume))
 
 
-def set_delegations(run: Execution, operation: operations.SetDelegations) -> Delegations:
+def set_delegations(run: OperationContext, operation: operations.SetDelegations) -> Delegations:
     need(run.context.is_administrator, Errno.EPERM)
     root = run.inode(operation.inode).volume
     volume = replace(_load(run.tx, root), is_enabled=operation.is_enabled, paused_until=0)
@@ -70,7 +70,7 @@ def set_delegations(run: Execution, operation: operations.SetDelegations) -> Del
     return _listed(volume)
 
 
-def delegate(run: Execution, operation: operations.Delegate) -> Delegation:
+def delegate(run: OperationContext, operation: operations.Delegate) -> Delegation:
     leases.need_lease(run)
     root, now = run.inode(operation.inode).volume, run.context.time
     volume = _load(run.tx, root)
@@ -85,12 +85,12 @@ def delegate(run: Execution, operation: operations.Delegate) -> Delegation:
     return Delegation(now * 1000, ends * 1000, is_unchanged=run.lease in volume.up_to_date)
 
 
-def check_delegation(run: Execution, operation: operations.CheckDelegation) -> Done:
+def check_delegation(run: OperationContext, operation: operations.CheckDelegation) -> Done:
     _own_grant(run, _load(run.tx, run.inode(operation.inode).volume))
     return Done()
 
 
-def return_delegation(run: Execution, operation: operations.ReturnDelegation) -> Done:
+def return_delegation(run: OperationContext, operation: operations.ReturnDelegation) -> Done:
     leases.need_lease(run)
     root = run.inode(operation.inode).volume
     volume = _load(run.tx, root)
@@ -98,7 +98,7 @@ def return_delegation(run: Execution, operation: operations.ReturnDelegation) ->
     return Done()
 
 
-def make_exclusive(run: Execution, root: int) -> None:
+def make_exclusive(run: OperationContext, root: int) -> None:
     """Make the lease's delegation exclusive. Fails with EAGAIN unless it is the volume's only one."""
     volume = _load(run.tx, root)
     grant = _own_grant(run, volume)
@@ -106,7 +106,7 @@ def make_exclusive(run: Execution, root: int) -> None:
     _save(run.tx, root, replace(volume, grants={run.lease: replace(grant, is_exclusive=True)}))
 
 
-def recall(run: Execution) -> bool:
+def recall(run: OperationContext) -> bool:
     """Recall the delegations that conflict with a call, and return whether it must wait. The recall is committed here,
     because it must survive a rollback of the call."""
     tx, must_wait = Transaction(run.tx.store), False
@@ -118,7 +118,7 @@ def recall(run: Execution) -> bool:
     return must_wait and run.can_wait
 
 
-def note_changes(run: Execution) -> None:
+def note_changes(run: OperationContext) -> None:
     """Update the delegations of the volumes that a call changes: recall those of other leases, mark their caches as
     stale, and record the writer. Call this just before committing.
     """
@@ -137,7 +137,7 @@ def note_changes(run: Execution) -> None:
         _save(run.tx, root, volume)
 
 
-def keep_for_holders(run: Execution, inode: Inode) -> None:
+def keep_for_holders(run: OperationContext, inode: Inode) -> None:
     """Keep a file whose last link is being removed, if it may be open on a mount that has yet to answer a recall."""
     if run.context.state_format < features.DELEGATIONS:
         return
@@ -182,11 +182,11 @@ def _moved_back(grant: _Grant, microseconds: int) -> _Grant:
     return replace(grant, ends=grant.ends - microseconds, recalled_at=recalled_at)
 
 
-def _conflicts(run: Execution) -> list[int]:
+def _conflicts(run: OperationContext) -> list[int]:
     return sorted(run.tx.conflicts) if run.context.state_format >= features.DELEGATIONS else []
 
 
-def _may_grant(run: Execution, volume: _Volume) -> bool:
+def _may_grant(run: OperationContext, volume: _Volume) -> bool:
     recent = (lease for lease, time in volume.writers if lease != run.lease and run.context.time < time + _QUIET)
     return (
         run.context.time >= volume.paused_until
@@ -196,7 +196,7 @@ def _may_grant(run: Execution, volume: _Volume) -> bool:
     )
 
 
-def _recalled(run: Execution, volume: _Volume) -> _Volume:
+def _recalled(run: OperationContext, volume: _Volume) -> _Volume:
     now, grants, paused_until = run.context.time, dict(volume.grants), volume.paused_until
     for lease, grant in _other_grants(run, volume).items():
         since = now if grant.recalled_at is None else grant.recalled_at
@@ -211,12 +211,12 @@ def _awaits_return(tx: Transaction, root: int, time: int) -> bool:
     return any(grant.recalled_at is not None and time < grant.recalled_at + _RECALLED_MAX for grant in grants)
 
 
-def _own_grant(run: Execution, volume: _Volume) -> _Grant:
+def _own_grant(run: OperationContext, volume: _Volume) -> _Grant:
     need(run.lease in volume.grants and volume.grants[run.lease].recalled_at is None, Errno.EAGAIN)
     return volume.grants[run.lease]
 
 
-def _other_grants(run: Execution, volume: _Volume) -> dict[int, _Grant]:
+def _other_grants(run: OperationContext, volume: _Volume) -> dict[int, _Grant]:
     return {lease: grant for lease, grant in volume.grants.items() if lease != run.lease}
 
 

@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from quorate.files.engine import inodes, trees
-from quorate.files.engine.execution import Execution
+from quorate.files.engine.execution import OperationContext
 from quorate.files.engine.inodes import INODES, Inode
 from quorate.files.engine.permissions import EXECUTE, need_rights
 from quorate.files.engine.transaction import Table, Transaction
@@ -31,7 +31,7 @@ _encode_page = msgspec.msgpack.Encoder().encode
 _decode_page = msgspec.msgpack.Decoder(list[Entry]).decode
 
 
-def searched(run: Execution, number: int) -> Inode:
+def searched(run: OperationContext, number: int) -> Inode:
     """Return a directory after checking that it still exists and that the caller may search it."""
     directory = run.inode(number)
     need(directory.is_directory, Errno.ENOTDIR)
@@ -79,7 +79,7 @@ def pop_page(tx: Transaction, directory: Inode) -> list[Entry]:
     return entries
 
 
-def set_name(run: Execution, number: int, name: bytes, inode: Inode | None) -> Inode:
+def set_name(run: OperationContext, number: int, name: bytes, inode: Inode | None) -> Inode:
     """Point a directory entry at *inode*, or remove it if that is None.
 
     Return the updated directory. A replaced entry keeps its cookie.

@@ -16,7 +16,7 @@ VOLUME_NAMES: Final = Table("volume name", bytes)
 """Volume names, keyed by root inode. A removed volume has no row."""
 
 
-class Execution:
+class OperationContext:
     """The context passed to every operation handler."""
 
     def __init__(

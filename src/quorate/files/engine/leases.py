@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from quorate.files.engine import inodes, schedule
-from quorate.files.engine.execution import Execution
+from quorate.files.engine.execution import OperationContext
 from quorate.files.engine.inodes import CLAIMS, INODES, Claims
 from quorate.files.engine.transaction import Table, Transaction, next_number
 from quorate.files.protocol import limits, operations
@@ -51,7 +51,7 @@ def claimed_files(tx: Transaction, lease: int) -> list[int]:
     return list(_CLAIMED.get(tx, lease))
 
 
-def need_lease(run: Execution) -> None:
+def need_lease(run: OperationContext) -> None:
     """Fail with ETIME unless the call names an active lease of this client."""
     need(is_alive(run.tx, run.lease) and _TERMS.get(run.tx)[run.lease].client == run.context.client, Errno.ETIME)
 
@@ -61,25 +61,25 @@ def end_of(tx: Transaction, lease: int) -> int:
     return _TERMS.get(tx)[lease].ends or 0
 
 
-def begin_lease(run: Execution, operation: operations.BeginLease) -> Lease:
+def begin_lease(run: OperationContext, operation: operations.BeginLease) -> Lease:
     terms, party = _TERMS.get(run.tx), run.authority.party_of(run.context.client)
     own = sum(run.authority.party_of(term.client) == party for term in terms.values())
     need(len(terms) < limits.LEASES_MAX and own < limits.LEASES_OF_A_CLIENT_MAX, Errno.ENOLCK)
     return _grant(run, next_number(run.tx, b"leases"), operation.seconds)
 
 
-def renew_lease(run: Execution, operation: operations.RenewLease) -> Lease:
+def renew_lease(run: OperationContext, operation: operations.RenewLease) -> Lease:
     need_lease(run)
     return _grant(run, run.lease, operation.seconds)
 
 
-def end_lease(run: Execution, operation: operations.EndLease) -> Done:
+def end_lease(run: OperationContext, operation: operations.EndLease) -> Done:
     need_lease(run)
     _store(run.tx, {**_TERMS.get(run.tx), run.lease: _Term(run.context.client, None)}, run.context.time)
     return Done()
 
 
-def hold(run: Execution, operation: operations.Hold) -> Attributes:
+def hold(run: OperationContext, operation: operations.Hold) -> Attributes:
     need_lease(run)
     inode = run.inode(operation.inode)
     claims = CLAIMS.get(run.tx, inode.number)
@@ -90,7 +90,7 @@ def hold(run: Execution, operation: operations.Hold) -> Attributes:
     return inode.attributes
 
 
-def release(run: Execution, operation: operations.Release) -> Done:
+def release(run: OperationContext, operation: operations.Release) -> Done:
     need_lease(run)
     number = run.inode(operation.inode).number
     claims = CLAIMS.get(run.tx, number)
@@ -148,7 +148,7 @@ def _aged(term: _Term, due: int, time: int) -> _Term:
     return _Term(term.client, ends, had_grace) if ends > time else _Term(term.client, None)
 
 
-def _grant(run: Execution, lease: int, seconds: int) -> Lease:
+def _grant(run: OperationContext, lease: int, seconds: int) -> Lease:
     ends = run.context.time + seconds * _SECOND
     _store(run.tx, {**_TERMS.get(run.tx), lease: _Term(run.context.client, ends)}, run.context.time)
     return Lease(lease, ends * 1000)

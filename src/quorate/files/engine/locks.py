@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from quorate.files.engine import delegations, leases, schedule
-from quorate.files.engine.execution import Execution
+from quorate.files.engine.execution import OperationContext
 from quorate.files.engine.inodes import CLAIMS, DELEGATED_OWNER
 from quorate.files.engine.transaction import Table, Transaction
 from quorate.files.protocol.errors import Errno, need
@@ -34,12 +34,12 @@ _RIVALS_CHECKED_MAX: Final = 16
 """Maximum number of earlier waiters checked per call, as each is compared with all locks of the file."""
 
 
-def get_lock(run: Execution, operation: GetLock) -> Conflict:
+def get_lock(run: OperationContext, operation: GetLock) -> Conflict:
     need(operation.lock.kind is not LockKind.UNLOCK, Errno.EINVAL)
     return Conflict(_blocker(run, run.inode(operation.inode).number, _wanted(run, operation.lock)))
 
 
-def set_lock(run: Execution, operation: SetLock) -> Done:
+def set_lock(run: OperationContext, operation: SetLock) -> Done:
     leases.need_lease(run)
     inode, wanted = run.inode(operation.inode), _wanted(run, operation.lock)
     claims = CLAIMS.get(run.tx, inode.number)
@@ -51,7 +51,7 @@ def set_lock(run: Execution, operation: SetLock) -> Done:
     return _apply(run, inode.number, claims.locks, [operation.lock])
 
 
-def delegate_locks(run: Execution, operation: DelegateLocks) -> Done:
+def delegate_locks(run: OperationContext, operation: DelegateLocks) -> Done:
     inode = run.inode(operation.inode)
     delegations.make_exclusive(run, inode.volume)
     claims = CLAIMS.get(run.tx, inode.number)
@@ -61,7 +61,7 @@ def delegate_locks(run: Execution, operation: DelegateLocks) -> Done:
     return _apply(run, inode.number, [whole], [])
 
 
-def return_locks(run: Execution, operation: ReturnLocks) -> Done:
+def return_locks(run: OperationContext, operation: ReturnLocks) -> Done:
     leases.need_lease(run)
     need(not any(lock.is_flock for lock in operation.locks), Errno.EINVAL)  # others may have such locks
     number = run.inode(operation.inode).number
@@ -71,7 +71,7 @@ def return_locks(run: Execution, operation: ReturnLocks) -> Done:
     return _apply(run, number, [lock for lock in claims.locks if lock.owner != DELEGATED_OWNER], operation.locks)
 
 
-def _apply(run: Execution, number: int, locks: Sequence[HeldLock], granted: Sequence[LockRange]) -> Done:
+def _apply(run: OperationContext, number: int, locks: Sequence[HeldLock], granted: Sequence[LockRange]) -> Done:
     """Apply the *granted* requests to a file's *locks*, and store the result."""
     for request in granted:
         wanted = _wanted(run, request)
@@ -83,7 +83,7 @@ def _apply(run: Execution, number: int, locks: Sequence[HeldLock], granted: Sequ
     return Done()
 
 
-def wait_for_lock(run: Execution, operation: WaitForLock) -> Done:
+def wait_for_lock(run: OperationContext, operation: WaitForLock) -> Done:
     leases.need_lease(run)
     need(operation.lock.kind is not LockKind.UNLOCK, Errno.EINVAL)
     queue, ticket = _WAITERS.get(run.tx), (run.inode(operation.inode).number, _wanted(run, operation.lock))
@@ -108,7 +108,7 @@ def _store(tx: Transaction, queue: _Queue) -> None:
         schedule.plan(tx, schedule.Chore.WAITERS, waiters.next_expiry(queue))
 
 
-def _blocker(run: Execution, number: int, wanted: HeldLock) -> HeldLock | None:
+def _blocker(run: OperationContext, number: int, wanted: HeldLock) -> HeldLock | None:
     """Return a conflicting held lock, or else the conflicting request of an earlier waiter, or None."""
     held = CLAIMS.get(run.tx, number).locks
     if conflict := _conflict(run, held, wanted):
@@ -123,13 +123,13 @@ def _blocker(run: Execution, number: int, wanted: HeldLock) -> HeldLock | None:
     return next(rivals, None)
 
 
-def _wanted(run: Execution, lock: LockRange) -> HeldLock:
+def _wanted(run: OperationContext, lock: LockRange) -> HeldLock:
     need(lock.first <= lock.last, Errno.EINVAL)
     is_exclusive = lock.kind is LockKind.EXCLUSIVE
     return HeldLock(run.lease, lock.owner, lock.is_flock, is_exclusive, lock.first, lock.last, lock.pid)
 
 
-def _conflict(run: Execution, held: tuple[HeldLock, ...], wanted: HeldLock) -> HeldLock | None:
+def _conflict(run: OperationContext, held: tuple[HeldLock, ...], wanted: HeldLock) -> HeldLock | None:
     for lock in held:
         is_rival = lock.is_flock == wanted.is_flock and not _have_one_owner(lock, wanted)
         excludes = (lock.is_exclusive or wanted.is_exclusive) and _overlap(lock, wanted)

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from quorate.files.engine import delegations, directories, inodes, permissions
-from quorate.files.engine.execution import Execution
+from quorate.files.engine.execution import OperationContext
 from quorate.files.engine.inodes import INODES, Inode
 from quorate.files.engine.permissions import EXECUTE, READ, WRITE, need_rights
 from quorate.files.engine.transaction import next_number
@@ -21,14 +21,14 @@ _ENTRY_WORK: Final = 4000
 """Work units charged per listed directory entry, in addition to the store's once-per-call charge for each row."""
 
 
-def lookup(run: Execution, operation: operations.Lookup) -> Found:
+def lookup(run: OperationContext, operation: operations.Lookup) -> Found:
     directory = directories.searched(run, operation.directory)
     inode = directories.get(run.tx, directory, operation.name)
     run.found = inode.number
     return Found(inode.attributes, directory.attributes)
 
 
-def read_directory(run: Execution, operation: operations.ReadDirectory) -> Listing:
+def read_directory(run: OperationContext, operation: operations.ReadDirectory) -> Listing:
     directory = run.inode(operation.directory)
     need(directory.is_directory, Errno.ENOTDIR)
     need_rights(run.caller, directory, READ, operation.opened)
@@ -44,13 +44,13 @@ def read_directory(run: Execution, operation: operations.ReadDirectory) -> Listi
     return Listing(directory.attributes, entries, is_complete=next(following, None) is None, last_cookie=last)
 
 
-def read_link(run: Execution, operation: operations.ReadLink) -> Data:
+def read_link(run: OperationContext, operation: operations.ReadLink) -> Data:
     inode = run.inode(operation.inode)
     need(S_ISLNK(inode.mode), Errno.EINVAL)
     return Data(inode.attributes, inode.target)
 
 
-def create(run: Execution, operation: operations.Create) -> Named:
+def create(run: OperationContext, operation: operations.Create) -> Named:
     directory = directories.searched(run, operation.directory)
     present = directories.find(run.tx, directory, operation.name)
     if present is None:
@@ -64,14 +64,14 @@ def create(run: Execution, operation: operations.Create) -> Named:
     return Named(present.attributes, inodes.change(directory, directory))
 
 
-def make_directory(run: Execution, operation: operations.MakeDirectory) -> Named:
+def make_directory(run: OperationContext, operation: operations.MakeDirectory) -> Named:
     directory = _with_room_for(run, operation.directory, operation.name)
     inode = _new_inode(run, directory, S_IFDIR | operation.mode & 0o1777)
     inode = replace(inode, mode=inode.mode | directory.mode & S_ISGID, links=2, parent=directory.number)
     return _enter(run, directory, operation.name, inode)
 
 
-def make_symlink(run: Execution, operation: operations.MakeSymlink) -> Named:
+def make_symlink(run: OperationContext, operation: operations.MakeSymlink) -> Named:
     target = operation.target
     need(target, Errno.ENOENT)
     need(len(target) <= limits.TARGET_BYTES_MAX, Errno.ENAMETOOLONG)
@@ -81,7 +81,7 @@ def make_symlink(run: Execution, operation: operations.MakeSymlink) -> Named:
     return _enter(run, directory, operation.name, replace(inode, target=target, size=len(target)))
 
 
-def make_special(run: Execution, operation: operations.MakeSpecial) -> Named:
+def make_special(run: OperationContext, operation: operations.MakeSpecial) -> Named:
     is_device = operation.kind in (S_IFCHR, S_IFBLK)
     need(is_device or operation.kind in (S_IFIFO, S_IFSOCK), Errno.EINVAL)
     directory = _with_room_for(run, operation.directory, operation.name)
@@ -90,7 +90,7 @@ def make_special(run: Execution, operation: operations.MakeSpecial) -> Named:
     return _enter(run, directory, operation.name, replace(inode, device=operation.device) if is_device else inode)
 
 
-def link(run: Execution, operation: operations.Link) -> Named:
+def link(run: OperationContext, operation: operations.Link) -> Named:
     inode = run.inode(operation.inode)
     directory = _with_room_for(run, operation.directory, operation.name)
     need(inode.volume == directory.volume, Errno.EXDEV)
@@ -100,13 +100,13 @@ def link(run: Execution, operation: operations.Link) -> Named:
     return _enter(run, directory, operation.name, inodes.changed(replace(inode, links=inode.links + 1), run.now))
 
 
-def unlink(run: Execution, operation: operations.Unlink) -> Named:
+def unlink(run: OperationContext, operation: operations.Unlink) -> Named:
     directory = directories.searched(run, operation.directory)
     need(operation.name not in directories.DOTS, Errno.EISDIR)
     return _remove(run, directory, operation.name, is_directory=False)
 
 
-def remove_directory(run: Execution, operation: operations.RemoveDirectory) -> Named:
+def remove_directory(run: OperationContext, operation: operations.RemoveDirectory) -> Named:
     directory = directories.searched(run, operation.directory)
     need(operation.name != b".", Errno.EINVAL)
     need(operation.name != b"..", Errno.ENOTEMPTY)
@@ -118,7 +118,7 @@ def need_type(inode: Inode, *, is_directory: bool) -> None:
     need(inode.is_directory == is_directory, Errno.ENOTDIR if is_directory else Errno.EISDIR)
 
 
-def lose_name(run: Execution, inode: Inode) -> Inode:
+def lose_name(run: OperationContext, inode: Inode) -> Inode:
     """Decrement the link count and save the inode. A directory must be empty."""
     need(not inode.is_directory or inode.size == 0, Errno.ENOTEMPTY)
     links = 0 if inode.is_directory else inode.links - 1
@@ -127,14 +127,14 @@ def lose_name(run: Execution, inode: Inode) -> Inode:
     return inodes.save(run.tx, inodes.changed(replace(inode, links=links), run.now))
 
 
-def _with_room_for(run: Execution, number: int, name: bytes) -> Inode:
+def _with_room_for(run: OperationContext, number: int, name: bytes) -> Inode:
     directory = directories.searched(run, number)
     need(directories.find(run.tx, directory, name) is None, Errno.EEXIST)
     need_rights(run.caller, directory, WRITE)
     return directory
 
 
-def _new_inode(run: Execution, directory: Inode, mode: int) -> Inode:
+def _new_inode(run: OperationContext, directory: Inode, mode: int) -> Inode:
     gid = directory.gid if directory.mode & S_ISGID else run.caller.gid
     if mode & S_IXGRP and not permissions.acts_in_group(run.caller, gid):
         mode &= ~S_ISGID
@@ -142,12 +142,12 @@ def _new_inode(run: Execution, directory: Inode, mode: int) -> Inode:
     return Inode(number, directory.volume, mode, run.caller.uid, gid, atime=run.now, mtime=run.now, ctime=run.now)
 
 
-def _enter(run: Execution, directory: Inode, name: bytes, inode: Inode) -> Named:
+def _enter(run: OperationContext, directory: Inode, name: bytes, inode: Inode) -> Named:
     run.found = inodes.save(run.tx, inode).number
     return Named(inode.attributes, inodes.change(directory, directories.set_name(run, directory.number, name, inode)))
 
 
-def _remove(run: Execution, directory: Inode, name: bytes, *, is_directory: bool) -> Named:
+def _remove(run: OperationContext, directory: Inode, name: bytes, *, is_directory: bool) -> Named:
     inode = directories.get(run.tx, directory, name)
     permissions.need_right_to_remove(run.caller, directory, inode)
     need_type(inode, is_directory=is_directory)

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from quorate.files.engine import accounts, directories, inodes, schedule, volumes
-from quorate.files.engine.execution import Execution
+from quorate.files.engine.execution import OperationContext
 from quorate.files.engine.inodes import INODES, Inode
 from quorate.files.engine.transaction import Stack, Transaction
 from quorate.files.protocol.errors import Errno, need
@@ -20,7 +20,7 @@ FILES_A_SLICE: Final = 64
 _PENDING: Final = Stack("directories to remove")
 
 
-def remove_volume(run: Execution, operation: RemoveVolume) -> Done:
+def remove_volume(run: OperationContext, operation: RemoveVolume) -> Done:
     need(run.context.is_administrator, Errno.EPERM)
     need(operation.volume != DEFAULT_VOLUME, Errno.EINVAL)  # clients rely on `operations.ROOT`
     root = volumes.get_root(run, GetRoot(operation.volume)).inode

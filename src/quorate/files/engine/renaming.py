@@ -7,7 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from quorate.files.engine import directories, inodes, names
-from quorate.files.engine.execution import Execution
+from quorate.files.engine.execution import OperationContext
 from quorate.files.engine.inodes import INODES, Inode
 from quorate.files.engine.permissions import WRITE, need_right_to_remove, need_rights
 from quorate.files.engine.transaction import Transaction
@@ -26,7 +26,7 @@ class _Move(NamedTuple):
     is_exchange: bool
 
 
-def rename(run: Execution, operation: Rename) -> Renamed:
+def rename(run: OperationContext, operation: Rename) -> Renamed:
     move = _find(run, operation)
     source, target, file, other, is_exchange = move
     if other is None or other.number != file.number:  # renaming onto another link to the same file is a no-op
@@ -45,7 +45,7 @@ def rename(run: Execution, operation: Rename) -> Renamed:
     )
 
 
-def _find(run: Execution, operation: Rename) -> _Move:
+def _find(run: OperationContext, operation: Rename) -> _Move:
     source = directories.searched(run, operation.directory)
     target = directories.searched(run, operation.new_directory)
     need(source.volume == target.volume, Errno.EXDEV)
@@ -61,7 +61,7 @@ def _find(run: Execution, operation: Rename) -> _Move:
     return _Move(source, target, file, other, is_exchange)
 
 
-def _check_rights(run: Execution, move: _Move) -> None:
+def _check_rights(run: OperationContext, move: _Move) -> None:
     need_right_to_remove(run.caller, move.source, move.file)
     if move.other is None:
         need_rights(run.caller, move.target, WRITE)
@@ -85,6 +85,6 @@ def _contains(tx: Transaction, ancestor: Inode, directory: Inode) -> bool:
     raise Refused(Errno.ELOOP)
 
 
-def _moved(run: Execution, inode: Inode, directory: Inode) -> Inode:
+def _moved(run: OperationContext, inode: Inode, directory: Inode) -> Inode:
     parent = directory.number if inode.is_directory else 0
     return inodes.save(run.tx, inodes.changed(replace(inode, parent=parent), run.now))

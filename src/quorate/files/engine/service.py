@@ -24,7 +24,7 @@ from quorate.files.engine import (
     xattrs,
 )
 from quorate.files.engine.answers import AnswerSlot
-from quorate.files.engine.execution import VOLUME_NAMES, Execution
+from quorate.files.engine.execution import VOLUME_NAMES, OperationContext
 from quorate.files.engine.transaction import Transaction
 from quorate.files.protocol import operations
 from quorate.files.protocol.calls import Call, can_wait, decode_call, encode_answer
@@ -33,7 +33,7 @@ from quorate.files.protocol.permits import Restricted, action_of
 from quorate.files.protocol.results import Result
 from quorate.services.store import StoreService
 
-_DELEGATION_HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
+_DELEGATION_HANDLERS: Final[dict[type, Callable[[OperationContext, Any], Result]]] = {
     operations.GetDelegations: delegations.get_delegations,
     operations.SetDelegations: delegations.set_delegations,
     operations.Delegate: delegations.delegate,
@@ -42,7 +42,7 @@ _DELEGATION_HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
     operations.DelegateLocks: locks.delegate_locks,
     operations.ReturnLocks: locks.return_locks,
 }
-HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
+HANDLERS: Final[dict[type, Callable[[OperationContext, Any], Result]]] = {
     operations.GetRoot: volumes.get_root,
     operations.ListVolumes: volumes.list_volumes,
     operations.GetSpace: volumes.get_space,
@@ -193,7 +193,7 @@ class FileService(StoreService):
 
     def _answer(self, call: Call, context: Context, *, can_wait: bool) -> bytes:
         tx = Transaction(self.store, is_disk_full=context.is_disk_full)
-        run = Execution(tx, context, call, self.authority, can_wait=can_wait)
+        run = OperationContext(tx, context, call, self.authority, can_wait=can_wait)
         try:
             if self.authority.is_multi_party:  # a call consumes at most one permit
                 need(not any(isinstance(step, Restricted) for step in call.after), Errno.EPERM)
@@ -216,7 +216,7 @@ class FileService(StoreService):
         run.tx.commit()
         return encode_answer(result)
 
-    def _permitted_action(self, run: Execution, call: Call) -> str | None:
+    def _permitted_action(self, run: OperationContext, call: Call) -> str | None:
         """Return the action whose permit the call needs, if any. Fails with EPERM if the client lacks it."""
         if not self.authority.is_multi_party or not isinstance(operation := call.operation, Restricted):
             return None

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from quorate import features
 from quorate.files.engine import inodes
 from quorate.files.engine.accounts import OF_USERS, OF_VOLUMES
-from quorate.files.engine.execution import VOLUME_NAMES, Execution
+from quorate.files.engine.execution import VOLUME_NAMES, OperationContext
 from quorate.files.engine.inodes import Inode
 from quorate.files.engine.transaction import Table, Transaction, next_number
 from quorate.files.protocol import limits, operations
@@ -31,7 +31,7 @@ _NAME: Final = re.compile(rb"[A-Za-z0-9][A-Za-z0-9_.:-]*")
 _ROOTS: Final = Table("roots", dict[bytes, int], {})
 
 
-def get_root(run: Execution, operation: operations.GetRoot) -> Attributes:
+def get_root(run: OperationContext, operation: operations.GetRoot) -> Attributes:
     roots = _ROOTS.get(run.tx)
     need(run.may_use(operation.volume), Errno.EACCES)
     need(operation.volume in roots, Errno.ENOENT)
@@ -39,15 +39,15 @@ def get_root(run: Execution, operation: operations.GetRoot) -> Attributes:
     return run.inode(run.found).attributes
 
 
-def list_volumes(run: Execution, operation: operations.ListVolumes) -> Names:
+def list_volumes(run: OperationContext, operation: operations.ListVolumes) -> Names:
     return Names(sorted(filter(run.may_use, _ROOTS.get(run.tx))))
 
 
-def get_space(run: Execution, operation: operations.GetSpace) -> Space:
+def get_space(run: OperationContext, operation: operations.GetSpace) -> Space:
     return _space(run.tx, run.inode(operation.inode).volume, operation.uid)
 
 
-def set_volume(run: Execution, operation: operations.SetVolume) -> Space:
+def set_volume(run: OperationContext, operation: operations.SetVolume) -> Space:
     need(run.context.is_administrator and run.may_use(operation.volume), Errno.EPERM)
     need(len(operation.volume) <= limits.VOLUME_NAME_BYTES_MAX, Errno.ENAMETOOLONG)
     need(_NAME.fullmatch(operation.volume), Errno.EINVAL)
@@ -57,17 +57,17 @@ def set_volume(run: Execution, operation: operations.SetVolume) -> Space:
     return _space(run.tx, run.found, None)
 
 
-def set_quota(run: Execution, operation: operations.SetQuota) -> Space:
+def set_quota(run: OperationContext, operation: operations.SetQuota) -> Space:
     return _limit_user(
         run, operation.inode, operation.uid, bytes_max=operation.bytes_max, files_max=operation.files_max
     )
 
 
-def set_quota_limit(run: Execution, operation: operations.SetQuotaLimit) -> Space:
+def set_quota_limit(run: OperationContext, operation: operations.SetQuotaLimit) -> Space:
     return _limit_user(run, operation.inode, operation.uid, **{operation.limit: operation.value})
 
 
-def _limit_user(run: Execution, inode: int, uid: int, **changes: int | None) -> Space:
+def _limit_user(run: OperationContext, inode: int, uid: int, **changes: int | None) -> Space:
     need(run.context.is_administrator, Errno.EPERM)
     volume = run.inode(inode).volume
     OF_USERS.put(run.tx, replace(OF_USERS.get(run.tx, volume, uid), **changes), volume, uid)

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from quorate.files.engine import inodes, permissions
-from quorate.files.engine.execution import Execution
+from quorate.files.engine.execution import OperationContext
 from quorate.files.engine.inodes import XATTRS, Inode
 from quorate.files.engine.permissions import READ, WRITE
 from quorate.files.protocol import limits, operations
@@ -22,31 +22,31 @@ _USER: Final = b"user."
 _TRUSTED: Final = b"trusted."
 
 
-def get_xattr(run: Execution, operation: operations.GetXattr) -> Data:
+def get_xattr(run: OperationContext, operation: operations.GetXattr) -> Data:
     inode, values = _reach(run, operation.inode, operation.name, READ)
     need(operation.name in values, Errno.ENODATA)
     return Data(inode.attributes, values[operation.name])
 
 
-def list_xattrs(run: Execution, operation: operations.ListXattrs) -> Names:
+def list_xattrs(run: OperationContext, operation: operations.ListXattrs) -> Names:
     names = XATTRS.get(run.tx, run.inode(operation.inode).number)
     return Names(sorted(name for name in names if name.startswith(_USER) or permissions.is_root(run.caller)))
 
 
-def set_xattr(run: Execution, operation: operations.SetXattr) -> Change:
+def set_xattr(run: OperationContext, operation: operations.SetXattr) -> Change:
     inode, values = _reach(run, operation.inode, operation.name, WRITE)
     exists = operation.name in values
     need(operation.must_exist in (None, exists), Errno.EEXIST if exists else Errno.ENODATA)
     return _store(run, inode, {**values, operation.name: operation.value})
 
 
-def remove_xattr(run: Execution, operation: operations.RemoveXattr) -> Change:
+def remove_xattr(run: OperationContext, operation: operations.RemoveXattr) -> Change:
     inode, values = _reach(run, operation.inode, operation.name, WRITE)
     need(operation.name in values, Errno.ENODATA)
     return _store(run, inode, {name: value for name, value in values.items() if name != operation.name})
 
 
-def _reach(run: Execution, number: int, name: bytes, right: int) -> tuple[Inode, dict[bytes, bytes]]:
+def _reach(run: OperationContext, number: int, name: bytes, right: int) -> tuple[Inode, dict[bytes, bytes]]:
     """Check the caller's *right* to the attribute *name*, and return the inode and all its extended attributes."""
     inode = run.inode(number)
     need(0 < len(name) <= limits.NAME_BYTES_MAX, Errno.ERANGE)
@@ -63,7 +63,7 @@ def _reach(run: Execution, number: int, name: bytes, right: int) -> tuple[Inode,
     return inode, XATTRS.get(run.tx, inode.number)
 
 
-def _store(run: Execution, inode: Inode, values: dict[bytes, bytes]) -> Change:
+def _store(run: OperationContext, inode: Inode, values: dict[bytes, bytes]) -> Change:
     size = sum(len(name) + len(value) for name, value in values.items())
     need(size <= limits.XATTR_BYTES_MAX and len(values) <= limits.XATTRS_MAX, Errno.ENOSPC)
     XATTRS.put(run.tx, values, inode.number)

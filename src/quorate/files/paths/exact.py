@@ -42,7 +42,8 @@ _FOREIGN_JOURNAL: Final = "The target has a {} file that would corrupt this vers
 _FOREIGN_DATABASE: Final = "This journal would corrupt the target's database, which the source lacks; --exclude it"
 _NO_DATABASE: Final = "The target lacks the version of the database that this journal belongs to; copy that first"
 _NAMES_A_CALL: Final = (STEPS_MAX - 3) // 2
-"""The twins that fit into the call that replaces a file: two steps each, and up to four for the file itself."""
+"""The other hard links that fit into the call that replaces a file: two steps each, and up to four for the file
+itself."""
 
 
 class OnConflict(Enum):
@@ -76,7 +77,7 @@ class ExactCopy(Copy[Remote]):
         """The values of `_links`."""
         self._shared: set[bytes] = set()
         """The paths at which the survey has found a file with several names in the target."""
-        self._twins: dict[tuple[int, int], dict[tuple[int, bytes], Remote]] = defaultdict(dict)
+        self._other_links: dict[tuple[int, int], dict[tuple[int, bytes], Remote]] = defaultdict(dict)
         """The target's entries that are one file on both sides, by the two inodes."""
         source.locate(path, follow=False)  # `normpath` would hide the errors of `file/` and `missing/..`
         places = [source.locate(b"/")]
@@ -219,9 +220,9 @@ class ExactCopy(Copy[Remote]):
             else:
                 self._link(source, target, inode)
                 self._count(source, 0)
-            while twins := self._twins_of(source, target):  # more than one call takes
-                if (twin := twins.popitem()[1].found_again()).existing.inode == target.existing.inode:
-                    self._link(source, twin, inode)
+            while others := self._other_links_of(source, target):  # more than one call takes
+                if (other := others.popitem()[1].found_again()).existing.inode == target.existing.inode:
+                    self._link(source, other, inode)
         self._links[source.existing.inode] = inode
         self._taken.add(inode)
 
@@ -238,14 +239,14 @@ class ExactCopy(Copy[Remote]):
 
     def _survivor(self, source: Remote) -> int | None:
         """Return the inode of an equal file that the target has under one of the paths of *source*, even outside the
-        copied tree, and note the twins. Inode numbers say nothing about identity in another cluster."""
+        copied tree, and note the hard links. Inode numbers say nothing about identity in another cluster."""
         found: dict[int, Remote] = {}
         for path in self._paths_of(source):
             with suppress(OSError):
                 place = self._target.locate(path, follow=False)
                 found[place.existing.inode] = place
                 if not self._is_excluded(place):
-                    self._twins[source.existing.inode, place.existing.inode][place.directory, place.name] = place
+                    self._other_links[source.existing.inode, place.existing.inode][place.directory, place.name] = place
         return next((key for key, one in found.items() if key not in self._taken and _are_equal(source, one)), None)
 
     def _paths_of(self, source: Remote) -> list[bytes]:
@@ -255,16 +256,17 @@ class ExactCopy(Copy[Remote]):
                 self._paths, _ = _hard_links(self._source.locate(b"/"))
         return (self._paths or {}).pop(source.existing.inode, [source.path])
 
-    def _twins_of(self, source: Remote, target: Remote) -> dict[tuple[int, bytes], Remote]:
-        return self._twins.get((source.existing.inode, target.file.inode), {}) if target.file else {}
+    def _other_links_of(self, source: Remote, target: Remote) -> dict[tuple[int, bytes], Remote]:
+        return self._other_links.get((source.existing.inode, target.file.inode), {}) if target.file else {}
 
     def _vacating(self, source: Remote, target: Remote, inode: int) -> Steps:
-        """Return the steps that free the name *target*, and give its twins to *inode*, even outside the tree."""
-        steps, twins = list(_removal(target)), self._twins_of(source, target)
-        twins.pop((target.directory, target.name), None)
-        for _ in range(min(len(twins), _NAMES_A_CALL)):
-            _, twin = twins.popitem()
-            steps += twin.removal, op.Link(inode, twin.directory, twin.name)
+        """Return the steps that free the name *target*, and relink its other hard links to *inode*, even outside the
+        tree."""
+        steps, others = list(_removal(target)), self._other_links_of(source, target)
+        others.pop((target.directory, target.name), None)
+        for _ in range(min(len(others), _NAMES_A_CALL)):
+            _, other = others.popitem()
+            steps += other.removal, op.Link(inode, other.directory, other.name)
         return steps
 
     def _is_due(self, source: Remote, target: Remote) -> bool:

@@ -1,7 +1,7 @@
 """Structure-aware message mutation, driven by the definitions in `quorate.messages`, so new fields are covered.
 
-A message is treated as a tree of fields, elements, attachments, and the batches and frames nested in them. A `Place` is
-a node of that tree. A mutation replaces its value, and reseals everything above it.
+A message is treated as a tree of fields, elements, attachments, and the batches and frames nested in them. A
+`MutationSite` is a node of that tree. A mutation replaces its value, and reseals everything above it.
 """
 
 from __future__ import annotations
@@ -42,8 +42,8 @@ class Said(Struct, frozen=True):
     attachments: tuple[bytes, ...]
 
 
-class Place(NamedTuple):
-    """A mutation site: a field or element within a message."""
+class MutationSite(NamedTuple):
+    """A field or element within a message."""
 
     name: str
     """The field's qualified name, such as `Batch.time`."""
@@ -63,16 +63,16 @@ class Variants:
 
     def remember(self, said: Said) -> None:
         """Record a message's field values for reuse in mutations."""
-        for place in self.places(said):
-            if place.value not in self._seen[place.name]:
-                self._seen[place.name].append(place.value)
+        for site in self.sites(said):
+            if site.value not in self._seen[site.name]:
+                self._seen[site.name].append(site.value)
 
     # Kinds of change
 
-    def boundaries(self, place: Place) -> list[Any]:
+    def boundaries(self, site: MutationSite) -> list[Any]:
         """Return a field's minimum and maximum, and the neighbours of its true value."""
-        value = place.value
-        match place.kind:
+        value = site.value
+        match site.kind:
             case inspect.BoolType():
                 return [not value]
             case inspect.EnumType(cls=members):
@@ -86,56 +86,56 @@ class Variants:
                 return [(), value[1:], value[:-1], value[::-1], value[:1] * min(longest or LENGTH_MAX, LENGTH_MAX)]
         return []
 
-    def borrowed(self, place: Place) -> list[Any]:
+    def borrowed(self, site: MutationSite) -> list[Any]:
         """Return values seen in this field of other messages. A list may also gain one of their elements."""
-        seen = list(self._seen[place.name])
-        if isinstance(place.kind, inspect.AnyType):
+        seen = list(self._seen[site.name])
+        if isinstance(site.kind, inspect.AnyType):
             return seen[-ELEMENTS_MAX:]
-        if isinstance(place.value, tuple):
-            elements = list(self._seen[f"{place.name}[]"])[-ELEMENTS_MAX:]
-            return [*seen[-ELEMENTS_MAX:], *((*place.value, one) for one in elements if one not in place.value)]
+        if isinstance(site.value, tuple):
+            elements = list(self._seen[f"{site.name}[]"])[-ELEMENTS_MAX:]
+            return [*seen[-ELEMENTS_MAX:], *((*site.value, one) for one in elements if one not in site.value)]
         return seen
 
-    def repeated(self, place: Place) -> list[Any]:
+    def repeated(self, site: MutationSite) -> list[Any]:
         """Return the attachments of other messages, so that one digest is used twice."""
-        return [one for one in self._seen[place.name] if one] if place.name == "Said.attachments" else []
+        return [one for one in self._seen[site.name] if one] if site.name == "Said.attachments" else []
 
-    def nulls(self, place: Place) -> list[Any]:
+    def nulls(self, site: MutationSite) -> list[Any]:
         """Return the null request's value for this field, which the protocol may special-case."""
-        field = place.name.partition(".")[2]
+        field = site.name.partition(".")[2]
         return [OF_THE_NULL_REQUEST[field]] if field in OF_THE_NULL_REQUEST else []
 
-    def uncovered(self, place: Place) -> list[Any]:
+    def uncovered(self, site: MutationSite) -> list[Any]:
         """Return values for the parts of an envelope that digest and signature do not cover: all but the payload."""
-        if place.name == "Envelope.attachments" or (place.name == "Said.attachments" and not place.value):
-            return [(*place.value, bytes(size)) for size in (1, LENGTH_MAX, 20 * LENGTH_MAX)]
-        return [bytes(len(place.value))] if place.name == "Envelope.authentication" else []
+        if site.name == "Envelope.attachments" or (site.name == "Said.attachments" and not site.value):
+            return [(*site.value, bytes(size)) for size in (1, LENGTH_MAX, 20 * LENGTH_MAX)]
+        return [bytes(len(site.value))] if site.name == "Envelope.authentication" else []
 
     # The tree
 
-    def places(self, said: Said) -> list[Place]:
+    def sites(self, said: Said) -> list[MutationSite]:
         """Return all mutable fields and elements of a message."""
         inside = self._own(said.message, lambda new: Said(new, said.attachments))
         beside = self._tree(_fields_of(Said)["attachments"], said.attachments, lambda new: Said(said.message, new))
         return [*inside, *beside]
 
-    def _own(self, message: Any, put: Callable[[Any], Any]) -> Iterator[Place]:
+    def _own(self, message: Any, put: Callable[[Any], Any]) -> Iterator[MutationSite]:
         """Yield the mutation sites of a message that this replica authenticates, including the message as a whole."""
         names = {name: getattr(message, name) for name in NAMES_OF_MEMBERS if hasattr(message, name)}
-        yield Place(type(message).__name__, inspect.AnyType(), message, lambda new: put(replace(new, **names)))
+        yield MutationSite(type(message).__name__, inspect.AnyType(), message, lambda new: put(replace(new, **names)))
         yield from self._fields(message, put)
 
-    def _fields(self, struct: Struct, put: Callable[[Any], Any]) -> Iterator[Place]:
+    def _fields(self, struct: Struct, put: Callable[[Any], Any]) -> Iterator[MutationSite]:
         for field, defined in _fields_of(type(struct)).items():
             if field not in NAMES_OF_MEMBERS:
                 yield from self._tree(defined, getattr(struct, field), partial(_put_field, put, struct, field))
 
-    def _tree(self, defined: tuple[str, inspect.Type], value: Any, put: Callable[[Any], Any]) -> Iterator[Place]:
+    def _tree(self, defined: tuple[str, inspect.Type], value: Any, put: Callable[[Any], Any]) -> Iterator[MutationSite]:
         name, kind = defined
         if isinstance(kind, inspect.UnionType):
             wanted = inspect.VarTupleType if isinstance(value, tuple) else inspect.BytesType
             kind = next((one for one in kind.types if isinstance(one, wanted)), kind)
-        yield Place(name, kind, value, put)
+        yield MutationSite(name, kind, value, put)
         if isinstance(value, Struct):
             yield from self._fields(value, put)
         elif isinstance(kind, inspect.VarTupleType):
@@ -144,7 +144,7 @@ class Variants:
         elif isinstance(value, bytes) and name.endswith("[]"):
             yield from self._inside(value, put)
 
-    def _inside(self, data: bytes, put: Callable[[Any], Any]) -> Iterator[Place]:
+    def _inside(self, data: bytes, put: Callable[[Any], Any]) -> Iterator[MutationSite]:
         """Yield the mutation sites in an encoded batch or frame. The traitor re-signs its own VIEW-CHANGE; in other
         frames only the envelope is mutated."""
         if (batch := _decoded(decode_batch, data)) is not None:

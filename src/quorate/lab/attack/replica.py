@@ -24,8 +24,8 @@ from quorate.lab.attack.control import Behave, Command, Cut, Isolate, Jump, LabS
 from quorate.lab.attack.lossy_links import LinkFilter
 from quorate.lab.attack.members import is_laboratory
 from quorate.lab.attack.paths import lost_paths
+from quorate.lab.attack.sampler import TracedReception
 from quorate.lab.attack.turncoat import SwitchableCore
-from quorate.lab.attack.witness import TracedReception
 from quorate.net.links import LinkHandler
 from quorate.runtime.assembly import Assembly, Fittings
 from quorate.runtime.bootstrap import run_replica
@@ -95,7 +95,7 @@ class LabFittings(Fittings):
 
     def reception_of(self, assembly: Assembly, refusals: Refusals) -> Reception:
         """Return the usual frame authentication, extended to record refused frames for the lab page."""
-        return TracedReception(assembly.authenticator, refusals, self.turncoat.witness)
+        return TracedReception(assembly.authenticator, refusals, self.turncoat.sampler)
 
     def handler_of(self, assembly: Assembly) -> LinkHandler:
         """Wrap the node's link handler in a filter that can drop frames."""
@@ -156,7 +156,7 @@ class LabFittings(Fittings):
         until, seen = 0, tuple[bytes, ...]()
         view, wanted_view, executed = None, None, 0
         if isinstance(command, Watch):
-            until, seen = turncoat.witness.tell(command.after, command.stride, command.watcher)
+            until, seen = turncoat.sampler.tell(command.after, command.stride, command.watcher)
             report = turncoat.report()
             view, executed = report.view if report.status == Mode.NORMAL.value else None, report.last_executed
             wanted_view = report.view if report.status == Mode.VIEW_CHANGE.value else None
@@ -173,7 +173,7 @@ class LabFittings(Fittings):
             wanted_view=wanted_view,
             seen=seen,
             seen_until=until,
-            operations=turncoat.witness.operations,
+            operations=turncoat.sampler.operations,
             view=view,
             executed=executed,
         )

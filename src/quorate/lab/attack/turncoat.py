@@ -13,7 +13,7 @@ from quorate.core.replica import Replica
 from quorate.lab.adversary.registry import make_traitor
 from quorate.lab.adversary.traitor import Process, Tools
 from quorate.lab.attack.control import Event, Refusal
-from quorate.lab.attack.witness import TraceSampler
+from quorate.lab.attack.sampler import TraceSampler
 
 EVENTS_MAX: Final = 100_000
 REFUSALS_MAX: Final = 1_000
@@ -40,7 +40,7 @@ class SwitchableCore:
         self.failure = ""
         self.is_watched = False
         """Whether routine trace events are logged."""
-        self.witness = TraceSampler(service)
+        self.sampler = TraceSampler(service)
         """The trace recorder for the lab page."""
         self._replica = replica
         self._make = make
@@ -53,8 +53,8 @@ class SwitchableCore:
 
     def receive(self, opened: Opened, now: int, wall: int) -> None:
         """Handle one authenticated message."""
-        if self.witness.is_watched:
-            self.witness.hears(opened)
+        if self.sampler.is_watched:
+            self.sampler.hears(opened)
         try:
             self._process.receive(opened, now, wall)
         except Exception as error:  # noqa: BLE001 - re-raised unless the replica has been Byzantine
@@ -71,8 +71,8 @@ class SwitchableCore:
         except Exception as error:  # noqa: BLE001 - re-raised unless the replica has been Byzantine
             self._fall_silent(error)
             return []
-        if self.witness.is_watched:
-            self.witness.does(effects)
+        if self.sampler.is_watched:
+            self.sampler.does(effects)
         return [effect for effect in effects if not isinstance(effect, Trace) or self._hear(effect, now)]
 
     def greet(self, replica: int) -> None:

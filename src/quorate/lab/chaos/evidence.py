@@ -74,12 +74,12 @@ def _call(record: OperationRecord, seen: dict[str, OperationRecord]) -> Call:
     If its outcome is unknown but another operation observed its value, it gets that operation's return time. An append
     also gets its result from that observation.
     """
-    witness = seen.get(mark_of(record))
-    if record.result is not None or witness is None:
+    observation = seen.get(mark_of(record))
+    if record.result is not None or observation is None:
         return record.call
-    call = record.call._replace(returned=witness.call.returned)
+    call = record.call._replace(returned=observation.call.returned)
     if record.verb != "append":
         return call
-    entries = entries_in(witness.result or "")
+    entries = entries_in(observation.result or "")
     before = entries[: entries.index(mark_of(record)) + 1]
     return call._replace(results=("".join(before).encode(),))

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from quorate.lab.attack.control import LabStatus
-from quorate.lab.attack.witness import BURST
+from quorate.lab.attack.sampler import BURST
 from quorate.lab.run_file.lines import Line
 
 CHANGES_MAX: Final = 100

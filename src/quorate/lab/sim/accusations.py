@@ -1,7 +1,7 @@
 """Checks that evidence of misbehaviour never accuses a correct replica (PROOF-4).
 
-One `Witness` per configuration sees every signed message that correct replicas send or receive, in all views. It
-therefore finds all evidence that any replica could, including any that a Byzantine replica could assemble against a
+One `OffenceDetector` per configuration sees every signed message that correct replicas send or receive, in all views.
+It therefore finds all evidence that any replica could, including any that a Byzantine replica could assemble against a
 correct one.
 """
 
@@ -13,8 +13,8 @@ from typing import Final
 from quorate.config import ClusterConfiguration
 from quorate.lab.sim.checkers import Judge
 from quorate.messages.protocol import Message
+from quorate.proofs.detector import OffenceDetector
 from quorate.proofs.evidence import Evidence
-from quorate.proofs.witness import Witness
 
 _ALL_VIEWS: Final = 1 << 20
 
@@ -24,13 +24,13 @@ class Accusations:
 
     def __init__(self) -> None:
         self.evidence: Final[list[Evidence]] = []
-        self._witnesses: dict[int, Witness] = {}
+        self._detectors: dict[int, OffenceDetector] = {}
 
     def see(self, configuration: ClusterConfiguration, message: Message, frame: bytes) -> None:
         """Check a signed message that a correct replica sent or received for evidence."""
-        if configuration.number not in self._witnesses:
-            self._witnesses[configuration.number] = Witness(configuration, _ALL_VIEWS)
-        self.evidence.extend(self._witnesses[configuration.number].see(message, frame))
+        if configuration.number not in self._detectors:
+            self._detectors[configuration.number] = OffenceDetector(configuration, _ALL_VIEWS)
+        self.evidence.extend(self._detectors[configuration.number].see(message, frame))
 
     def check(self, judge: Judge, traitors: Collection[str]) -> None:
         """Report a violation if evidence accuses a key outside *traitors*, the replicas that were ever Byzantine."""

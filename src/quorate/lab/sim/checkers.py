@@ -40,7 +40,7 @@ class Verdict(NamedTuple):
     text: str
 
 
-class Execution(NamedTuple):
+class ExecutedOperation(NamedTuple):
     """One operation as a replica's service executed it, with its context and result."""
 
     client: bytes
@@ -101,7 +101,7 @@ class Judge:
         self._clients = correct_clients
         self._prepared: dict[tuple[int, int], bytes] = {}
         self.checkpoints: dict[int, bytes] = {}
-        self._executions: defaultdict[int, list[Execution]] = defaultdict(list)
+        self._executions: defaultdict[int, list[ExecutedOperation]] = defaultdict(list)
         self._executed: dict[tuple[bytes, bytes], int] = {}
         """Sequence number at which each (client, operation) was first executed. The operations of correct clients are
         unique, except for reads."""
@@ -225,7 +225,7 @@ class Judge:
         headroom: int = NO_LIMIT,
     ) -> None:
         """Check a correct replica's execution of the *index*-th operation of a batch against the other replicas'."""
-        execution = Execution(
+        execution = ExecutedOperation(
             context.client, operation, context.time, context.seed, result, context.is_disk_full, headroom
         )
         number = context.sequence_number
@@ -237,7 +237,7 @@ class Judge:
         elif known[index] != execution:
             self._differs(replica, f"{number}.{index}", execution, known[index])
 
-    def _differs(self, replica: int, place: str, execution: Execution, known: Execution) -> None:
+    def _differs(self, replica: int, place: str, execution: ExecutedOperation, known: ExecutedOperation) -> None:
         """Report a violation: two replicas' executions differ at the same position."""
         self.accuse("equal executions", f"at {place} replica {replica} executed {execution}, another {known}")
 
@@ -245,7 +245,7 @@ class Judge:
         """Report a violation: a correct replica's service raised an exception."""
         self.accuse("service raises", f"at replica {replica} {operation!r} raised {type(error).__name__}: {error}")
 
-    def _check_new(self, replica: int, number: int, execution: Execution) -> None:
+    def _check_new(self, replica: int, number: int, execution: ExecutedOperation) -> None:
         """Check an operation's first execution: its client requested it, and the agreed time increases between
         batches."""
         asked = self._asked.get((execution.client, execution.operation))

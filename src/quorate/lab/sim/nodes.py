@@ -27,7 +27,7 @@ from quorate.messages.kinds import may_send
 from quorate.messages.protocol import Message
 from quorate.messages.records import BatchRecord, Record, RecoveryRecord, StableRecord
 from quorate.native.replica import CompiledReplica
-from quorate.proofs.witness import WATCHED
+from quorate.proofs.detector import WATCHED
 from quorate.services.emptying import emptied
 
 

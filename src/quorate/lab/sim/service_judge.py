@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from quorate.core.ports import Context, Service
-from quorate.lab.sim.checkers import Attempt, Details, Execution, Judge
+from quorate.lab.sim.checkers import Attempt, Details, ExecutedOperation, Judge
 from quorate.lab.sim.defective_services import Shortage
 
 
@@ -75,7 +75,7 @@ class ServiceJudge(Judge):
             self._check_answer(answered)
         self._check_real_time()
 
-    def _check_new(self, replica: int, number: int, execution: Execution) -> None:
+    def _check_new(self, replica: int, number: int, execution: ExecutedOperation) -> None:
         super()._check_new(replica, number, execution)
         if execution.client in self._clients:
             said = (execution.client, execution.operation)
@@ -87,7 +87,7 @@ class ServiceJudge(Judge):
         """Whether a request was executed. It is identified by session and timestamp, since operations may repeat."""
         return (attempt.public_key, *attempt.request) in self._executed_requests
 
-    def _differs(self, replica: int, place: str, execution: Execution, known: Execution) -> None:
+    def _differs(self, replica: int, place: str, execution: ExecutedOperation, known: ExecutedOperation) -> None:
         if execution._replace(result=known.result) != known:
             super()._differs(replica, place, execution, known)
             return
@@ -167,7 +167,7 @@ class ServiceJudge(Judge):
         return self._executed_requests.get((attempt.public_key, *attempt.request), 0)
 
 
-def _run(service: Service, execution: Execution, context: Context) -> bytes | None:
+def _run(service: Service, execution: ExecutedOperation, context: Context) -> bytes | None:
     """Replay one execution on *service*, handling errors as a replica would."""
     while True:
         try:
@@ -181,7 +181,7 @@ def _run(service: Service, execution: Execution, context: Context) -> bytes | No
         return b""
 
 
-def _matches(answered: Answered, executions: list[Execution]) -> bool:
+def _matches(answered: Answered, executions: list[ExecutedOperation]) -> bool:
     """Whether a client's results match the executions. A result of None was too large to send, and always matches."""
     return all(
         operation == execution.operation and result in (None, execution.result)

@@ -84,7 +84,7 @@ class Alphabet:
 
     def _exchange(self, at: int) -> int:
         letter = self.letters[at]
-        one, other = self._bounds.twins or (-2, -2)
+        one, other = self._bounds.symmetric or (-2, -2)
         sender = letter.label.sender
         if sender not in (one, other):
             return 1 << at

@@ -54,7 +54,7 @@ class Bounds(NamedTuple):
         return frozenset(primary_of(view, REPLICAS) for view in range(self.views))
 
     @property
-    def twins(self) -> tuple[int, int] | None:
+    def symmetric(self) -> tuple[int, int] | None:
         """Two symmetric correct replicas: neither is ever primary, so their ids are interchangeable."""
         backups = [replica for replica in self.correct if replica not in self.primaries]
         return (backups[0], backups[1]) if len(backups) == 2 else None

@@ -47,7 +47,7 @@ def deadlock(states: Sequence[State]) -> Verdict | None:
     messages = [state.view_change for state in states if state.view_change is not None]
     if len(messages) < _QUORUMS.quorum or len({message.view for message in messages}) > 1:
         return None
-    distinct = [replace(message, replica=at) for at, message in enumerate(messages)]  # twins share an id
+    distinct = [replace(message, replica=at) for at, message in enumerate(messages)]  # copies share an id
     if isinstance(compute_new_view(distinct, _QUORUMS, SETTINGS.window), Choice):
         return None
     return Verdict("decidability", f"the VIEW-CHANGEs of all correct replicas determine no view {messages[0].view}")

@@ -82,7 +82,7 @@ class World:
         self.alphabet: Final = Alphabet(bounds)
         self.repertoire: Final = Repertoire(bounds, self.alphabet)
         self.states: Final[list[State]] = []
-        self.twins: Final = bounds.twins if use_symmetry else None
+        self.symmetric: Final = bounds.symmetric if use_symmetry else None
         self._verdicts: dict[tuple[int, int], Verdict | None] = {}
         self.behaviours: Final = self._behaviours()
         self.initial: Final[GlobalState] = tuple(behaviour.initial.number for behaviour in self.behaviours)
@@ -91,7 +91,7 @@ class World:
         """Create each correct replica's state graph. Two symmetric replicas share one, with their ids swapped."""
         behaviours: list[Behaviour] = []
         for replica in self.bounds.correct:
-            if self.twins is not None and replica == self.twins[1]:
+            if self.symmetric is not None and replica == self.symmetric[1]:
                 behaviours.append(behaviours[-1])
             else:
                 own = Behaviour(replica, self.bounds, self.alphabet, self.repertoire.bits, self.states)
@@ -104,7 +104,7 @@ class World:
         sent = 0
         for state in states:
             sent |= state.sent
-        if self.twins is not None:
+        if self.symmetric is not None:
             exchange = self.alphabet.exchanged
             first, second, third = states
             sent = first.sent | second.sent | exchange(third.sent)
@@ -112,7 +112,7 @@ class World:
         under_way = self.repertoire.under_way(sent)
         last = len(states) - 1
         for position, state in enumerate(states):
-            there = exchanged if self.twins is not None and position == last else under_way
+            there = exchanged if self.symmetric is not None and position == last else under_way
             for transition in self.behaviours[position].transitions(state, there):
                 if transition.needs & there == transition.needs:
                     yield position, transition
@@ -120,7 +120,7 @@ class World:
     def after(self, place: GlobalState, position: int, target: int) -> GlobalState:
         """Return the global state after a transition, with symmetric replicas in canonical order."""
         changed = (*place[:position], target, *place[position + 1 :])
-        if self.twins is not None and changed[-2] > changed[-1]:
+        if self.symmetric is not None and changed[-2] > changed[-1]:
             changed = (*changed[:-2], changed[-1], changed[-2])
         return changed
 

@@ -78,11 +78,11 @@ def _upgrade(
 ) -> tuple[bytes, Collection[str]]:
     """Run this version's `upgrade`. Returns the row, and the names of the containers that the version has."""
     before = stored if migration.replaced is None else replace(stored, level=migration.replaced.level)
-    twins = _Twins()
-    fields = stored.read(row, twins.typed)
+    shared_records = _SharedRecords()
+    fields = stored.read(row, shared_records.typed)
     unstored = ChangedRows(rows)  # discards writes to `old`
-    old = _Old(before.read_plain(unstored, key, row, twins.plain, migration.replaced), dict(seen))
-    twins.pair()
+    old = _Old(before.read_plain(unstored, key, row, shared_records.plain, migration.replaced), dict(seen))
+    shared_records.pair()
     seen |= old
 
     info, is_of_format_2 = stored.info, migration.of_format_2 is not None
@@ -102,7 +102,7 @@ def _upgrade(
         elif name in fields.mismatches and (old[name] or getattr(loaded.instance, name)) and not is_of_format_2:
             title = f"{info.cls.__name__}.{name}"
             raise TypeError(f"`upgrade` has to set {title}: {fields.mismatches[name].at(title)}")
-    twins.rejoin(loaded.instance.__dict__)
+    shared_records.rejoin(loaded.instance.__dict__)
     row = loaded.stored_alone()
     changed.pass_on()
     return row, info.containers
@@ -155,7 +155,7 @@ def _left_alone_by(
     return alone + [name for name in kept if name in unseen or codec.write(own[name]) == written[name]]
 
 
-class _Twins:
+class _SharedRecords:
     """Preserves the identity of a record shared by two fields. A migration sees each record twice: as an instance in
     `self`, and as a dictionary in `old`. If it stores that dictionary unchanged, the instance is stored instead."""
 

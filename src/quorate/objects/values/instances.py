@@ -168,10 +168,10 @@ class Layout:
         """Raise TypeError if the instance would not survive a round trip."""
         if not self.descriptors and self.try_to_put_together(parts) is None:
             raise TypeError(f"a {self.name} would not be read back, as its `__post_init__` refuses its present values")
-        twin, attributes = self.descriptors and self._assemble(parts), parts.attributes or {}
+        rebuilt, attributes = self.descriptors and self._assemble(parts), parts.attributes or {}
         for name in self.descriptors:
-            is_restored = descriptors.restore(twin, name, attributes[name], self.fields)
-            if not is_restored or descriptors.is_fixed_in(twin, value, name):
+            is_restored = descriptors.restore(rebuilt, name, attributes[name], self.fields)
+            if not is_restored or descriptors.is_fixed_in(rebuilt, value, name):
                 raise TypeError(
                     f"`{self.name}.{name}` would not be read back: let its descriptor or property keep the value in an "
                     f"attribute of the instance, such as `_{name}`"

@@ -102,19 +102,19 @@ class Call:
     def for_script(self, number: int) -> Call:
         """Return a separate context for the operation's script *number*, so that SELECT and the like end with the
         script. It has its own random stream, so a rerun makes the same choices."""
-        twin = Call.__new__(Call)
-        twin.client, twin.interpreter, twin.keyspace, twin.limits = (
+        clone = Call.__new__(Call)
+        clone.client, clone.interpreter, clone.keyspace, clone.limits = (
             self.client,
             self.interpreter,
             self.keyspace,
             self.limits,
         )
-        twin.database, twin.microseconds, twin.prefixes = self.database, self.microseconds, self.prefixes
-        twin.longest_string, twin.is_counted, twin.work = self.longest_string, self.is_counted, self.work
-        twin.denied = self.denied
-        twin.room = max(self.limits.largest_reply, self.longest_string)  # the replies go to the script
-        twin._seed, twin._choices = b"%b script %d " % (self._seed, number), None
-        return twin
+        clone.database, clone.microseconds, clone.prefixes = self.database, self.microseconds, self.prefixes
+        clone.longest_string, clone.is_counted, clone.work = self.longest_string, self.is_counted, self.work
+        clone.denied = self.denied
+        clone.room = max(self.limits.largest_reply, self.longest_string)  # the replies go to the script
+        clone._seed, clone._choices = b"%b script %d " % (self._seed, number), None
+        return clone
 
     def check_length(self, size: int) -> None:
         """Raise CommandError if *size* exceeds the maximum string length."""

@@ -15,7 +15,7 @@ Step = tuple[Any, ...]
 """An undo step: a function and its arguments."""
 
 
-class _Place(Protocol):
+class _Restorable(Protocol):
     """A database or table that can be rolled back."""
 
     def restore(self, key: bytes, value: Any, /) -> None:
@@ -30,7 +30,7 @@ class Level:
     def __init__(self, outer: Level | None) -> None:
         self.outer = outer
         """The enclosing level: the transaction around a script."""
-        self.entries: dict[tuple[_Place, bytes], object] = {}
+        self.entries: dict[tuple[_Restorable, bytes], object] = {}
         self.steps: list[Step] = []
         """Undo steps for in-place changes, to be run in reverse order."""
         self.ordered: set[int] = set()

@@ -30,10 +30,10 @@ class SortedSet:
 
     def copy(self) -> SortedSet:
         """Return an independent copy."""
-        twin = SortedSet.__new__(SortedSet)
-        twin.scores = self.scores.copy()
-        twin.ordered = self.ordered.copy()
-        return twin
+        clone = SortedSet.__new__(SortedSet)
+        clone.scores = self.scores.copy()
+        clone.ordered = self.ordered.copy()
+        return clone
 
     def set(self, member: bytes, score: float) -> None:
         """Add a member, or update its score."""

@@ -61,10 +61,10 @@ class Group:
 
     def copy(self) -> Group:
         """Return an independent copy."""
-        twin = Group(self.last, self.read)
-        twin.pending = self.pending.copy()
-        twin.consumers = self.consumers.copy()
-        return twin
+        clone = Group(self.last, self.read)
+        clone.pending = self.pending.copy()
+        clone.consumers = self.consumers.copy()
+        return clone
 
     def pending_from(self, start: Identity = ZERO, consumer: bytes | None = None) -> Iterator[Identity]:
         """Iterate over the unacknowledged ids from *start* in order, optionally for one *consumer*. The group must not
@@ -109,12 +109,12 @@ class Stream:
 
     def copy(self) -> Stream:
         """Return an independent copy."""
-        twin = Stream()
-        twin.ids = list(self.ids)
-        twin.entries = self.entries.copy()  # the fields of an entry never change
-        twin.last, twin.deleted, twin.added = self.last, self.deleted, self.added
-        twin.groups = {name: group.copy() for name, group in self.groups.items()}
-        return twin
+        clone = Stream()
+        clone.ids = list(self.ids)
+        clone.entries = self.entries.copy()  # the fields of an entry never change
+        clone.last, clone.deleted, clone.added = self.last, self.deleted, self.added
+        clone.groups = {name: group.copy() for name, group in self.groups.items()}
+        return clone
 
     def plain(self) -> list[Any]:
         """The stream as plain data."""

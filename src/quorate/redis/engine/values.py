@@ -61,10 +61,10 @@ class MemberSet:
 
     def copy(self) -> MemberSet:
         """Return an independent copy, with the members in the same order."""
-        twin = MemberSet.__new__(MemberSet)
-        twin.members = self.members.copy()
-        twin.positions = self.positions.copy()
-        return twin
+        clone = MemberSet.__new__(MemberSet)
+        clone.members = self.members.copy()
+        clone.positions = self.positions.copy()
+        return clone
 
     def add(self, member: bytes) -> bool:
         """Add a member, and return whether it is new."""

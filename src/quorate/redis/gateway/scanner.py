@@ -167,10 +167,10 @@ class Scanner:
 
     def preview(self, before: bytes) -> Iterator[Command]:
         """Yield the commands in *before*, and then the complete ones in the buffer, which stay there."""
-        twin = Scanner(self._special_names, self._limits)
-        twin.feed(before if self._refusal else before + self._buffer)  # a part of an oversized command is gone
-        while (command := twin.peek()) is not None:
-            twin.consume()
+        clone = Scanner(self._special_names, self._limits)
+        clone.feed(before if self._refusal else before + self._buffer)  # a part of an oversized command is gone
+        while (command := clone.peek()) is not None:
+            clone.consume()
             yield command
 
     def take_run(self, bytes_max: int) -> bytes:

@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 
 from quorate.redis import rdb
 from quorate.redis.engine.commands.hyperloglog import dense_form
+from quorate.redis.migration.endpoint import Endpoint
 from quorate.redis.migration.fetching import fetch, ignore, libraries_of
-from quorate.redis.migration.place import Place
 from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading, size_of
 from quorate.redis.migration.writing import BatchPool
 
@@ -96,13 +96,13 @@ def _comparable(value: rdb.Value) -> object:
     return value
 
 
-async def compare_all(reading: Reading, place: Place, tell: Callable[[int, float], None]) -> Comparison:
-    """Read the source again and compare it with *place*, reporting progress to *tell*."""
+async def compare_all(reading: Reading, endpoint: Endpoint, tell: Callable[[int, float], None]) -> Comparison:
+    """Read the source again and compare it with *endpoint*, reporting progress to *tell*."""
     comparison = Comparison()
-    codes = set(await libraries_of(place))
+    codes = set(await libraries_of(endpoint))
 
     async def compare(batch: Batch) -> None:
-        for key, other in await _pairs(batch, place):
+        for key, other in await _pairs(batch, endpoint):
             comparison.add(key, other)
         tell(len(batch.items), batch.done)
 
@@ -119,10 +119,10 @@ async def compare_all(reading: Reading, place: Place, tell: Callable[[int, float
     return comparison
 
 
-async def _pairs(batch: Batch, place: Place) -> Iterator[tuple[rdb.Key, rdb.Key | None]]:
+async def _pairs(batch: Batch, endpoint: Endpoint) -> Iterator[tuple[rdb.Key, rdb.Key | None]]:
     keys = [item for item in batch.items if isinstance(item, rdb.Key)]
     if not keys:
         return iter(())
     names, large = [key.name for key in keys], {key.name for key in keys if size_of(key.value) > BATCH_BYTES}
-    found = {key.name: key for key in await fetch(place, keys[0].database, names, ignore, large=large)}
+    found = {key.name: key for key in await fetch(endpoint, keys[0].database, names, ignore, large=large)}
     return ((key, found.get(key.name)) for key in keys)

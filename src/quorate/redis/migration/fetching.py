@@ -11,8 +11,15 @@ import hiredis
 
 from quorate.redis import rdb
 from quorate.redis.engine.commands.hyperloglog import without_wrong_estimate
+from quorate.redis.migration.endpoint import (
+    ClusterEndpoint,
+    Endpoint,
+    MovingFailed,
+    given,
+    is_too_much,
+    is_unknown_command,
+)
 from quorate.redis.migration.pieces import PIECE_BYTES, has_large_groups, in_groups, pairs, read_in_pieces
-from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, given, is_too_much, is_unknown_command
 from quorate.redis.rdb.payload import ALL
 from quorate.redis.rdb.values import LATEST_FIELD_DEADLINE
 
@@ -47,13 +54,13 @@ def ignore(skipped: rdb.Skipped) -> None:
     """A `Skip` that does nothing, for use when the omissions are already known."""
 
 
-async def dump_of_libraries(place: Place, skip: Skip = ignore) -> bytes:
+async def dump_of_libraries(endpoint: Endpoint, skip: Skip = ignore) -> bytes:
     """Return the FUNCTION DUMP payload. It has no libraries for a server before Redis 7."""
-    reply = (await place.run(0, [[b"FUNCTION", b"DUMP"]], only_reads=True))[0]
+    reply = (await endpoint.run(0, [[b"FUNCTION", b"DUMP"]], only_reads=True))[0]
     if isinstance(reply, bytes):
         return reply
     if not is_unknown_command(reply):
-        skip(rdb.Skipped(0, None, f"the functions, which {place.name} does not show: {reply}"))
+        skip(rdb.Skipped(0, None, f"the functions, which {endpoint.name} does not show: {reply}"))
     return rdb.dump_libraries([])
 
 
@@ -65,13 +72,13 @@ def libraries_in(payload: bytes) -> list[bytes]:
         raise MovingFailed(f"the functions cannot be read: {error}") from None
 
 
-async def libraries_of(place: Place) -> list[bytes]:
-    """Return the source of each function library at *place*."""
-    return libraries_in(await dump_of_libraries(place))
+async def libraries_of(endpoint: Endpoint) -> list[bytes]:
+    """Return the source of each function library at *endpoint*."""
+    return libraries_in(await dump_of_libraries(endpoint))
 
 
 async def fetch(
-    place: Place,
+    endpoint: Endpoint,
     database: int,
     names: Sequence[bytes],
     skip: Skip = refuse,
@@ -85,7 +92,7 @@ async def fetch(
     everything. Keys listed in *large*, or found to be large, are read in pieces.
     """
     kinds = {}
-    for name, kind in zip(names, await _types(place, database, names), strict=True):
+    for name, kind in zip(names, await _types(endpoint, database, names), strict=True):
         if kind in _READING:
             kinds[name] = kind
         elif kind != b"none":
@@ -93,49 +100,49 @@ async def fetch(
     if not kinds:
         return []
     values, deadlines = await asyncio.gather(
-        _values(place, database, kinds, skip, is_newer, large), _deadlines(place, database, list(kinds))
+        _values(endpoint, database, kinds, skip, is_newer, large), _deadlines(endpoint, database, list(kinds))
     )
     keys = [
         rdb.Key(database, name, value, deadline)
         for name, deadline in zip(kinds, deadlines, strict=True)
         if (value := values.get(name)) is not None
     ]
-    keys = await _with_field_deadlines(place, database, keys)
-    return list(map(_as_redis_reads_it, keys)) if isinstance(place, ClusterPlace) else keys
+    keys = await _with_field_deadlines(endpoint, database, keys)
+    return list(map(_as_redis_reads_it, keys)) if isinstance(endpoint, ClusterEndpoint) else keys
 
 
 async def _values(
-    place: Place, database: int, kinds: dict[bytes, bytes], skip: Skip, is_newer: bool, large: Container[bytes]
+    endpoint: Endpoint, database: int, kinds: dict[bytes, bytes], skip: Skip, is_newer: bool, large: Container[bytes]
 ) -> dict[bytes, rdb.Value | None]:
     """Read the values of the keys in *kinds*, which maps names to Redis types. A vanished key has no value."""
-    is_cluster = isinstance(place, ClusterPlace)
+    is_cluster = isinstance(endpoint, ClusterEndpoint)
     # Read a server's streams whole: only DUMP reveals unsupported features, and a server runs it quickly.
     indivisible = (b"string",) if is_cluster else (b"string", b"stream")
     divisible = {name for name, kind in kinds.items() if not is_newer and kind not in indivisible}
     divided = {name for name in divisible if name in large}
     if streams := [name for name in divisible - divided if kinds[name] == b"stream"]:
-        divided.update(compress(streams, await has_large_groups(place, database, streams)))
+        divided.update(compress(streams, await has_large_groups(endpoint, database, streams)))
     ways = {name: _DUMP if is_newer else _READING[kind] for name, kind in kinds.items() if name not in divided}
     commands = [[verb, name, *rest] for name, (verb, *rest) in ways.items()]
-    replies = await place.run(database, commands, only_reads=True) if commands else []
+    replies = await endpoint.run(database, commands, only_reads=True) if commands else []
     values: dict[bytes, rdb.Value | None] = {}
     for (verb, name, *_), reply in zip(commands, replies, strict=True):
         if len(commands) > 1 and isinstance(reply, hiredis.ReplyError):
             # They may be too large together, or this one has just become another type.
-            values |= {key.name: key.value for key in await fetch(place, database, [name], skip, is_newer=is_newer)}
+            values |= {key.name: key.value for key in await fetch(endpoint, database, [name], skip, is_newer=is_newer)}
         elif name in divisible and is_too_much(reply):
             divided.add(name)
         else:
-            values[name] = _value_in(reply, verb, place, database, name, skip)
+            values[name] = _value_in(reply, verb, endpoint, database, name, skip)
     for name in sorted(divided):
-        values[name] = await read_in_pieces(place, database, name, kinds[name])
+        values[name] = await read_in_pieces(endpoint, database, name, kinds[name])
     return values
 
 
-def _value_in(reply: Any, verb: bytes, place: Place, database: int, name: bytes, skip: Skip) -> rdb.Value | None:
+def _value_in(reply: Any, verb: bytes, endpoint: Endpoint, database: int, name: bytes, skip: Skip) -> rdb.Value | None:
     """Convert the reply to the read command *verb* to a value. Return None if the key is gone or was skipped."""
     try:
-        return None if given(reply, place, database, name) in (None, []) else _VALUES[verb](reply)
+        return None if given(reply, endpoint, database, name) in (None, []) else _VALUES[verb](reply)
     except (rdb.Unsupported, rdb.UnknownForm) as what:
         skip(rdb.Skipped(database, name, str(what)))
         return None
@@ -148,27 +155,27 @@ def _as_redis_reads_it(key: rdb.Key) -> rdb.Key:
     return key._replace(value=without_wrong_estimate(key.value)) if isinstance(key.value, bytes) else key
 
 
-async def _types(place: Place, database: int, names: Sequence[bytes]) -> list[bytes]:
-    replies = await place.run(database, [[b"TYPE", name] for name in names], only_reads=True)
-    return [given(reply, place, database, name) for name, reply in zip(names, replies, strict=True)]
+async def _types(endpoint: Endpoint, database: int, names: Sequence[bytes]) -> list[bytes]:
+    replies = await endpoint.run(database, [[b"TYPE", name] for name in names], only_reads=True)
+    return [given(reply, endpoint, database, name) for name, reply in zip(names, replies, strict=True)]
 
 
-async def has_field_deadlines(place: Place) -> bool:
-    """Whether *place* knows the commands for fields that expire."""
+async def has_field_deadlines(endpoint: Endpoint) -> bool:
+    """Whether *endpoint* knows the commands for fields that expire."""
     question = [b"HPEXPIRETIME", b"", b"FIELDS", b"0", b""]  # any other error means yes
-    return not is_unknown_command((await place.run(0, [question], only_reads=True))[0])
+    return not is_unknown_command((await endpoint.run(0, [question], only_reads=True))[0])
 
 
-async def _with_field_deadlines(place: Place, database: int, keys: list[rdb.Key]) -> list[rdb.Key]:
+async def _with_field_deadlines(endpoint: Endpoint, database: int, keys: list[rdb.Key]) -> list[rdb.Key]:
     """Add the expiry times of fields, which HGETALL does not reveal. Leave out what has expired meanwhile."""
     hashes = {key.name: key.value for key in keys if isinstance(key.value, rdb.Hash)}
-    if not hashes or not await has_field_deadlines(place):
+    if not hashes or not await has_field_deadlines(endpoint):
         return keys
     deadlines: dict[bytes, dict[bytes, int]] = {name: {} for name in hashes}
     for questions in _questions_about(hashes):
-        replies = await place.run(database, questions, only_reads=True)
+        replies = await endpoint.run(database, questions, only_reads=True)
         for (_, name, _, _, *fields), times in zip(questions, replies, strict=True):
-            for field, time in zip(fields, given(times, place, database, name), strict=True):
+            for field, time in zip(fields, given(times, endpoint, database, name), strict=True):
                 if time != _NO_DEADLINE:  # -2 if it is gone
                     deadlines[name][field] = min(time, LATEST_FIELD_DEADLINE)
     hashes = {name: value._replace(deadlines=deadlines[name]).after(0) for name, value in hashes.items()}
@@ -201,13 +208,13 @@ _VALUES: Final[dict[bytes, Callable[[Any], rdb.Value]]] = {
 """Converts the reply of each read command to a value."""
 
 
-async def _deadlines(place: Place, database: int, names: Sequence[bytes]) -> list[int | None]:
+async def _deadlines(endpoint: Endpoint, database: int, names: Sequence[bytes]) -> list[int | None]:
     """Return each key's expiry time in Unix milliseconds, or None. Falls back to PTTL before Redis 7."""
-    replies = await place.run(database, [[b"PEXPIRETIME", name] for name in names], only_reads=True)
+    replies = await endpoint.run(database, [[b"PEXPIRETIME", name] for name in names], only_reads=True)
     if not isinstance(replies[0], hiredis.ReplyError):
         return [None if reply < 0 else reply for reply in replies]
-    time, *replies = await place.run(database, [[b"TIME"], *([b"PTTL", name] for name in names)], only_reads=True)
+    time, *replies = await endpoint.run(database, [[b"TIME"], *([b"PTTL", name] for name in names)], only_reads=True)
     if isinstance(time, hiredis.ReplyError):
-        raise MovingFailed(f"{place.name} refuses TIME: {time}")
+        raise MovingFailed(f"{endpoint.name} refuses TIME: {time}")
     now = int(time[0]) * _MILLISECONDS + int(time[1]) // _MILLISECONDS
     return [None if reply < 0 else now + reply for reply in replies]

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from quorate.redis import rdb
-from quorate.redis.migration.place import ask
+from quorate.redis.migration.endpoint import ask
 from quorate.redis.migration.reading import Reading
 from quorate.redis.rdb.payload import VERSION, WITH_FIELD_DEADLINES
 

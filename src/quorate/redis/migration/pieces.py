@@ -9,7 +9,7 @@ import hiredis
 
 from quorate.redis import rdb
 from quorate.redis.engine.stream import LAST, ZERO, following, text_of
-from quorate.redis.migration.place import MovingFailed, Place, given, is_too_much
+from quorate.redis.migration.endpoint import Endpoint, MovingFailed, given, is_too_much
 from quorate.redis.rdb.values import Identity
 
 PIECE_BYTES: Final = 1 << 18
@@ -28,8 +28,8 @@ _ANY_IDLE: Final = b"%d" % -(1 << 62)
 class _Pieces:
     """Reads one key in pieces. Element sizes are unknown, so each piece's size sets the count for the next."""
 
-    def __init__(self, place: Place, database: int, name: bytes) -> None:
-        self._place, self._database, self._name = place, database, name
+    def __init__(self, endpoint: Endpoint, database: int, name: bytes) -> None:
+        self._endpoint, self._database, self._name = endpoint, database, name
         self._count = _FIRST_ELEMENTS
 
     async def ask(self, verb: bytes, *rest: bytes) -> Any:
@@ -42,19 +42,19 @@ class _Pieces:
         This is exact for a cluster, whose clock does not advance during an operation.
         """
         commands = [[b"TIME"]] * is_timed + [[*verb.split(), self._name, *rest]]
-        replies = await self._place.run(self._database, commands, only_reads=True)
-        *time, reply = (given(each, self._place, self._database, self._name) for each in replies)
+        replies = await self._endpoint.run(self._database, commands, only_reads=True)
+        *time, reply = (given(each, self._endpoint, self._database, self._name) for each in replies)
         return reply, int(time[0][0]) * _MILLISECONDS + int(time[0][1]) // _MILLISECONDS if is_timed else 0
 
     async def next(self, verb: bytes, arguments: Callable[[int], list[bytes]]) -> Any:
         """Fetch the next piece. `arguments(count)` returns the arguments after the key for *count* elements."""
         while True:
             command = [verb, self._name, *arguments(self._count)]
-            reply = (await self._place.run(self._database, [command], only_reads=True))[0]
+            reply = (await self._endpoint.run(self._database, [command], only_reads=True))[0]
             if self._count == 1 or not is_too_much(reply):
                 break
             self._count = max(self._count // _GROWTH, 1)
-        size = _bytes_in(given(reply, self._place, self._database, self._name))
+        size = _bytes_in(given(reply, self._endpoint, self._database, self._name))
         fitting = self._count * PIECE_BYTES // max(size, 1)
         self._count = max(min(fitting, _GROWTH * self._count, PIECE_ELEMENTS), 1)
         return reply
@@ -187,9 +187,9 @@ _READERS: Final[dict[bytes, Callable[[_Pieces], Awaitable[rdb.Value | None]]]] =
 }
 
 
-async def read_in_pieces(place: Place, database: int, name: bytes, kind: bytes) -> rdb.Value | None:
+async def read_in_pieces(endpoint: Endpoint, database: int, name: bytes, kind: bytes) -> rdb.Value | None:
     """Read a non-string value in pieces. Return None if the key has gone, for example by expiring meanwhile."""
-    key = _Pieces(place, database, name)
+    key = _Pieces(endpoint, database, name)
     try:
         value = await _READERS[kind](key)
     except MovingFailed:
@@ -199,12 +199,12 @@ async def read_in_pieces(place: Place, database: int, name: bytes, kind: bytes) 
     return value if await key.ask(b"EXISTS") else None
 
 
-async def has_large_groups(place: Place, database: int, names: list[bytes]) -> list[bool]:
+async def has_large_groups(endpoint: Endpoint, database: int, names: list[bytes]) -> list[bool]:
     """Return, for each stream, whether its consumer groups are too large to read in one command.
 
     This needs its own query, because a cluster's MEMORY USAGE does not count groups.
     """
-    replies = await place.run(database, [[b"XINFO", b"GROUPS", name] for name in names], only_reads=True)
+    replies = await endpoint.run(database, [[b"XINFO", b"GROUPS", name] for name in names], only_reads=True)
     return [isinstance(reply, hiredis.ReplyError) or sum(map(_parts_of, reply)) > PIECE_ELEMENTS for reply in replies]
 
 

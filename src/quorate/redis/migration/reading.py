@@ -15,8 +15,8 @@ import hiredis
 from quorate.errors import ConfigurationError
 from quorate.redis import rdb
 from quorate.redis.engine.operation import DATABASES
+from quorate.redis.migration.endpoint import Endpoint, MovingFailed, ask, sizes
 from quorate.redis.migration.fetching import Skip, dump_of_libraries, fetch, has_field_deadlines, libraries_in, refuse
-from quorate.redis.migration.place import MovingFailed, Place, ask, sizes
 from quorate.redis.rdb.objects import EXPIRING_FIELDS
 from quorate.redis.rdb.payload import KNOWN, version_of
 
@@ -44,13 +44,13 @@ class Reading(NamedTuple):
     """A migration source, which can be read repeatedly."""
 
     name: str
-    origin: Place | Path
+    origin: Endpoint | Path
     skip: Skip = refuse
     """Called for each item that cannot be migrated. Such items are in no batch."""
     why_no_field_deadlines: str = ""
     """Why the target cannot keep fields that expire, or empty if it can."""
 
-    async def for_target(self, target: Place) -> Reading:
+    async def for_target(self, target: Endpoint) -> Reading:
         """Return a reading that also skips what *target* is too old for."""
         if await has_field_deadlines(target):
             return self
@@ -137,18 +137,18 @@ def _belongs_elsewhere(item: rdb.Key | rdb.Library, other: rdb.Key | rdb.Library
     return database != (other.database if isinstance(other, rdb.Key) else None)
 
 
-async def _read_place(place: Place, skip: Skip) -> AsyncGenerator[Batch, None]:
-    payload = await dump_of_libraries(place, skip)
+async def _read_place(endpoint: Endpoint, skip: Skip) -> AsyncGenerator[Batch, None]:
+    payload = await dump_of_libraries(endpoint, skip)
     is_newer = version_of(payload) not in KNOWN
     libraries = [rdb.Library(code) for code in libraries_in(payload)]
     if libraries:
         yield Batch(libraries, sum(len(library.code) for library in libraries), 0.0)
-    counts = await sizes(place)
+    counts = await sizes(endpoint)
     total, done = max(sum(counts.values()), 1), 0
     fetching: deque[tuple[int, asyncio.Task[list[rdb.Key]]]] = deque()
     """The fetches in flight, with their sizes, in the order in which they are yielded."""
     try:
-        async for database, portion in _portions(place, counts):
+        async for database, portion in _portions(endpoint, counts):
             while fetching and sum(size for size, _ in fetching) + portion.size > _FETCHED_BYTES:
                 yield _batch(await fetching.popleft()[1], done / total)
             done += len(portion.names)
@@ -157,7 +157,7 @@ async def _read_place(place: Place, skip: Skip) -> AsyncGenerator[Batch, None]:
                     skip(rdb.Skipped(database, name, _NO_DATABASE))
                 continue
             large = portion.names if portion.size > _PORTION_BYTES else ()  # such a key is alone in its portion
-            keys = fetch(place, database, portion.names, skip, is_newer=is_newer, large=large)
+            keys = fetch(endpoint, database, portion.names, skip, is_newer=is_newer, large=large)
             fetching.append((portion.size, asyncio.ensure_future(keys)))
         while fetching:
             yield _batch(await fetching.popleft()[1], done / total)
@@ -177,17 +177,17 @@ class _Portion(NamedTuple):
     size: int
 
 
-async def _portions(place: Place, databases: Iterable[int]) -> AsyncIterator[tuple[int, _Portion]]:
+async def _portions(endpoint: Endpoint, databases: Iterable[int]) -> AsyncIterator[tuple[int, _Portion]]:
     """Scan all keys and group them by size for fetching. A key of unknown size counts as `_UNKNOWN_BYTES`."""
     knows_sizes = True
     for database in databases:
         cursor = b"0"
         while True:
-            cursor, names = await ask(place, b"SCAN", cursor, b"COUNT", b"%d" % BATCH_KEYS, database=database)
+            cursor, names = await ask(endpoint, b"SCAN", cursor, b"COUNT", b"%d" % BATCH_KEYS, database=database)
             names = list(dict.fromkeys(names))
             usages: Sequence[Any] = [None] * len(names)
             if names and knows_sizes:
-                usages = await place.run(database, [[b"MEMORY", b"USAGE", name] for name in names], only_reads=True)
+                usages = await endpoint.run(database, [[b"MEMORY", b"USAGE", name] for name in names], only_reads=True)
                 knows_sizes = not isinstance(usages[0], hiredis.ReplyError)
             some, room = list[bytes](), _PORTION_BYTES
             for name, usage in zip(names, usages, strict=True):

@@ -14,7 +14,7 @@ import hiredis
 
 from quorate.errors import ConfigurationError
 from quorate.redis.engine.operation import encode_command
-from quorate.redis.migration.place import Command, MovingFailed
+from quorate.redis.migration.endpoint import Command, MovingFailed
 from quorate.text.address import Address
 
 SCHEMES: Final = ("redis://", "rediss://", "unix://")
@@ -76,8 +76,8 @@ class TlsFiles(NamedTuple):
         return context
 
 
-class ServerPlace:
-    """A connection to a server. Satisfies `Place`."""
+class ServerEndpoint:
+    """A connection to a server. Satisfies `Endpoint`."""
 
     def __init__(self, address: ServerUrl, tls: TlsFiles) -> None:
         self._address = address
@@ -89,7 +89,7 @@ class ServerPlace:
         self._reader: asyncio.StreamReader
         self._writer: asyncio.StreamWriter
 
-    async def __aenter__(self) -> ServerPlace:
+    async def __aenter__(self) -> ServerEndpoint:
         address = self._address
         try:
             async with asyncio.timeout(_CONNECT_SECONDS):

@@ -12,10 +12,10 @@ from typing import Any, Final
 import hiredis
 
 from quorate.redis import rdb
+from quorate.redis.migration.endpoint import Command, Endpoint, MovingFailed
 from quorate.redis.migration.fetching import Skip, refuse
 from quorate.redis.migration.omissions import RefusedLibrary
 from quorate.redis.migration.pieces import in_groups
-from quorate.redis.migration.place import Command, MovingFailed, Place
 from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading, size_of
 from quorate.redis.migration.stream_commands import commands_for_stream
 
@@ -59,36 +59,38 @@ def _expiring(name: bytes, deadlines: Mapping[bytes, int]) -> Iterator[list[byte
             yield [b"HPEXPIREAT", name, b"%d" % deadline, b"FIELDS", b"%d" % len(some), *some]
 
 
-async def write_batch(place: Place, batch: Batch, skip: Skip = refuse) -> None:
+async def write_batch(endpoint: Endpoint, batch: Batch, skip: Skip = refuse) -> None:
     """Write all of a batch, one operation after the other. Raises MovingFailed if something is refused."""
     database, commands, size = 0, list[Command](), 0
     for item in batch.items:
         if isinstance(item, rdb.Library):
-            await _load(place, item, skip)
+            await _load(endpoint, item, skip)
             continue
         database = item.database
         for command in commands_for(item):
             command_size = sum(map(len, command)) + _AROUND_A_WORD * len(command)
             if commands and size + command_size > 2 * BATCH_BYTES:
-                await _run(place, database, commands)
+                await _run(endpoint, database, commands)
                 commands, size = [], 0
             commands.append(command)
             size += command_size
     if commands:
-        await _run(place, database, commands)
+        await _run(endpoint, database, commands)
 
 
-async def _load(place: Place, library: rdb.Library, skip: Skip) -> None:
-    reply = (await place.run(0, [[b"FUNCTION", b"LOAD", b"REPLACE", library.code]]))[0]
+async def _load(endpoint: Endpoint, library: rdb.Library, skip: Skip) -> None:
+    reply = (await endpoint.run(0, [[b"FUNCTION", b"LOAD", b"REPLACE", library.code]]))[0]
     if isinstance(reply, hiredis.ReplyError):
         first_line = repr(library.code.partition(b"\n")[0])[1:]
-        skip(RefusedLibrary(0, None, f"the function library {first_line}, which {place.name} refuses: {str(reply)!r}"))
+        skip(
+            RefusedLibrary(0, None, f"the function library {first_line}, which {endpoint.name} refuses: {str(reply)!r}")
+        )
 
 
-async def _run(place: Place, database: int, commands: Sequence[Command]) -> None:
-    for command, reply in zip(commands, await place.run(database, commands), strict=True):
+async def _run(endpoint: Endpoint, database: int, commands: Sequence[Command]) -> None:
+    for command, reply in zip(commands, await endpoint.run(database, commands), strict=True):
         if isinstance(reply, hiredis.ReplyError):
-            raise MovingFailed(f"{place.name} refuses the key {command[1]!r} of database {database}: {reply}")
+            raise MovingFailed(f"{endpoint.name} refuses the key {command[1]!r} of database {database}: {reply}")
 
 
 class BatchPool:
@@ -127,12 +129,12 @@ class BatchPool:
         await asyncio.gather(*self._sizes, return_exceptions=True)
 
 
-async def write_all(reading: Reading, place: Place, tell: Callable[[int, float], None]) -> None:
-    """Copy the whole source to *place*. After each batch, *tell* gets its key count and the fraction done."""
+async def write_all(reading: Reading, endpoint: Endpoint, tell: Callable[[int, float], None]) -> None:
+    """Copy the whole source to *endpoint*. After each batch, *tell* gets its key count and the fraction done."""
     pool = BatchPool()
 
     async def write(batch: Batch) -> None:
-        await write_batch(place, batch, reading.skip)
+        await write_batch(endpoint, batch, reading.skip)
         tell(sum(isinstance(item, rdb.Key) for item in batch.items), batch.done)
 
     try:

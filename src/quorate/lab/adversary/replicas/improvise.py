@@ -13,9 +13,9 @@ from typing import Any, Final, NamedTuple
 from quorate.core.effects import Broadcast, Effect, Send, SendReply
 from quorate.core.ports import Opened
 from quorate.lab.adversary.traitor import Strategy, Tools, attachments_of
-from quorate.lab.adversary.variants import Place, Said, Variants, statement_of
+from quorate.lab.adversary.variants import MutationSite, Said, Variants, statement_of
 
-Change = Callable[[Place], list[Any]]
+Change = Callable[[MutationSite], list[Any]]
 TRIES: Final = 100
 """Maximum number of mutations tried when searching for valid variants of a message."""
 
@@ -92,11 +92,11 @@ class Improvise(Strategy):
 
     def _once(self, said: Said, change: Change, random: Random) -> Said:
         """Mutate one value in the message. All fields are equally likely, however often they occur."""
-        options = {place.name: (place, values) for place in self._variants.places(said) if (values := change(place))}
+        options = {site.name: (site, values) for site in self._variants.sites(said) if (values := change(site))}
         if not options:
             return said
-        place, values = options[random.choice(sorted(options))]
-        return self._variants.completed(place.put(random.choice(values)), said)
+        site, values = options[random.choice(sorted(options))]
+        return self._variants.completed(site.put(random.choice(values)), said)
 
     def _versions(self, said: Said) -> list[Said]:
         """Return the message and valid variants that conflict with it, up to one per peer."""

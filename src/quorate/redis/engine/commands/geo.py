@@ -8,13 +8,13 @@ from typing import Final
 from quorate import features
 from quorate.redis.engine.arguments import float_argument, integer_argument
 from quorate.redis.engine.command import ONE_KEY, TWO_KEYS, Call, Command, Handler, Kind
-from quorate.redis.engine.commands.places import (
+from quorate.redis.engine.commands.coordinates import (
     LATITUDE_MAX,
     LONGITUDE_MAX,
     OF_THE_C_LIBRARY,
     PORTABLE,
     Area,
-    Place,
+    Coordinates,
     Trigonometry,
     distance,
     place_of,
@@ -36,8 +36,8 @@ _A_PLACE: Final = 20_000
 """Costs of testing whether a member is in an area, and of formatting its coordinates."""
 
 
-def _place_argument(longitude: bytes, latitude: bytes) -> Place:
-    place = Place(float_argument(longitude), float_argument(latitude))
+def _place_argument(longitude: bytes, latitude: bytes) -> Coordinates:
+    place = Coordinates(float_argument(longitude), float_argument(latitude))
     if abs(place.longitude) > LONGITUDE_MAX or abs(place.latitude) > LATITUDE_MAX:
         raise CommandError(f"ERR invalid longitude,latitude pair {place.longitude:f},{place.latitude:f}")
     return place
@@ -54,7 +54,7 @@ def _trigonometry(call: Call) -> Trigonometry:
     return PORTABLE if call.keyspace.clock.state_format >= features.PORTABLE_TRIGONOMETRY else OF_THE_C_LIBRARY
 
 
-def _coordinates(call: Call, place: Place) -> bytes:
+def _coordinates(call: Call, place: Coordinates) -> bytes:
     texts = [format_long_double(Fraction(degrees)) for degrees in place]
     return array(b",%b\r\n" % text if call.dialect.version == 3 else bulk(text) for text in texts)
 
@@ -110,7 +110,7 @@ class _Search:
     def __init__(self, members: SortedSet | None) -> None:
         self.members = members
         """The searched set, or None if absent."""
-        self.centre: Place | None = None
+        self.centre: Coordinates | None = None
         self.size: tuple[float, float, bool] | None = None
         """Width and height in metres, and whether it is a circle."""
         self.unit = 1.0
@@ -124,7 +124,7 @@ class _Search:
     def set_member(self, member: bytes) -> None:
         """Search around a member."""
         if self.members is None:
-            self.centre = Place(0.0, 0.0)  # the result is empty, but other argument errors are still reported
+            self.centre = Coordinates(0.0, 0.0)  # the result is empty, but other argument errors are still reported
             return
         score = self.members.scores.get(member)
         if score is None:

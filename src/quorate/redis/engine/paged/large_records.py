@@ -322,9 +322,9 @@ class LargeSortedSet(Records, SortedSet):
 
     def copy(self) -> SortedSet:
         """Return an unpaged copy."""
-        twin = SortedSet()
-        twin.scores, twin.ordered = self.contents.copy(), list(self.index)
-        return twin
+        clone = SortedSet()
+        clone.scores, clone.ordered = self.contents.copy(), list(self.index)
+        return clone
 
     def _add_to_index(self, name: bytes, contents: float) -> None:
         self.index.add((contents, name))

@@ -18,7 +18,7 @@ WATCHED: Final = frozenset({ViewChange, NewView, NewConfiguration})
 VIEWS_KEPT: Final = 4
 
 
-class Witness:
+class OffenceDetector:
     """Remembers the recent signed messages of one configuration's replicas, to detect provable misbehaviour."""
 
     def __init__(self, configuration: ClusterConfiguration, views_kept: int = VIEWS_KEPT) -> None:

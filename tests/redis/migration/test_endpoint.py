@@ -4,7 +4,7 @@ import hiredis
 
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.limits import Limits
-from quorate.redis.migration.place import is_too_much
+from quorate.redis.migration.endpoint import is_too_much
 from support.redis.subjects import Subject
 
 

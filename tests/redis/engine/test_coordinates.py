@@ -48,8 +48,8 @@ def test_a_search_finds_the_same_members_as_redis(oracle: Any, new_subject: Any)
 
 def test_a_search_looks_only_where_something_can_be(new_subject: Any) -> None:
     """The scores of a small area are in few ranges, however many members there are elsewhere."""
-    from quorate.redis.engine.commands.places import Area, Place
+    from quorate.redis.engine.commands.coordinates import Area, Coordinates
 
-    ranges = Area(Place(13.4, 52.5), 2000.0, 2000.0, True)._ranges()
+    ranges = Area(Coordinates(13.4, 52.5), 2000.0, 2000.0, True)._ranges()
     assert 1 <= len(ranges) <= 4
     assert sum(stop - start for start, stop in ranges) < 2**52 / 10**6

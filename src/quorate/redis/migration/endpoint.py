@@ -24,7 +24,7 @@ class MovingFailed(QuorateError):
     """The data could not be read or written."""
 
 
-class Place(Protocol):
+class Endpoint(Protocol):
     """A migration source or target that executes Redis commands."""
 
     name: str
@@ -34,7 +34,7 @@ class Place(Protocol):
         """Execute *commands* and return their decoded replies. Errors are returned as `hiredis.ReplyError` values."""
 
 
-class ClusterPlace:
+class ClusterEndpoint:
     """A Quorate cluster as a migration endpoint."""
 
     def __init__(self, invoker: Invoker, message_bytes: int = 1 << 20) -> None:
@@ -72,18 +72,18 @@ def _code_of(reply: object) -> Code:
     return legacy_code(str(reply)) if isinstance(reply, hiredis.ReplyError) else Code.OTHER
 
 
-async def ask(place: Place, *command: bytes, database: int = 0) -> Any:
+async def ask(endpoint: Endpoint, *command: bytes, database: int = 0) -> Any:
     """Run one read-only command and return its reply. Raises MovingFailed if that is an error."""
-    reply = (await place.run(database, [command], only_reads=True))[0]
+    reply = (await endpoint.run(database, [command], only_reads=True))[0]
     if isinstance(reply, hiredis.ReplyError):
-        raise MovingFailed(f"{place.name} refuses {command[0].decode()}: {reply}")
+        raise MovingFailed(f"{endpoint.name} refuses {command[0].decode()}: {reply}")
     return reply
 
 
-def given(reply: Any, place: Place, database: int, name: bytes) -> Any:
+def given(reply: Any, endpoint: Endpoint, database: int, name: bytes) -> Any:
     """Return *reply*, or raise MovingFailed naming the key if it is an error."""
     if isinstance(reply, hiredis.ReplyError):
-        raise MovingFailed(f"{place.name} does not give the key {name!r} of database {database}: {reply}")
+        raise MovingFailed(f"{endpoint.name} does not give the key {name!r} of database {database}: {reply}")
     return reply
 
 
@@ -97,17 +97,17 @@ def is_unknown_command(reply: object) -> bool:
     return _code_of(reply) is Code.UNKNOWN_COMMAND
 
 
-async def sizes(place: Place) -> dict[int, int]:
+async def sizes(endpoint: Endpoint) -> dict[int, int]:
     """Return the number of keys in each non-empty database."""
     found = {}
-    for line in (await ask(place, b"INFO", b"keyspace")).split(b"\r\n"):
+    for line in (await ask(endpoint, b"INFO", b"keyspace")).split(b"\r\n"):
         if line.startswith(b"db"):
             name, _, facts = line.partition(b":keys=")
             found[int(name[2:])] = int(facts.partition(b",")[0])
     return found
 
 
-async def why_partial(server: Place) -> str:
+async def why_partial(server: Endpoint) -> str:
     """Return why *server* may have only a part of the data, or "" for a standalone master and its live replica."""
     lines = (await ask(server, b"INFO")).decode(errors="replace").splitlines()
     facts = dict(line.split(":", 1) for line in lines if ":" in line)

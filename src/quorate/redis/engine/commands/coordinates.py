@@ -42,7 +42,7 @@ OF_THE_C_LIBRARY: Final = Trigonometry(math.sin, math.cos, math.asin)
 """The platform's functions, used before state format 3."""
 
 
-class Place(NamedTuple):
+class Coordinates(NamedTuple):
     """A geographic position, in degrees."""
 
     longitude: float
@@ -58,18 +58,18 @@ def _interleave(even: int, odd: int) -> int:
     return result
 
 
-def score_of(place: Place, latitude_max: float = LATITUDE_MAX) -> int:
+def score_of(place: Coordinates, latitude_max: float = LATITUDE_MAX) -> int:
     """Encode a position as a 52-bit geohash score."""
     latitude = (place.latitude + latitude_max) / (2 * latitude_max) * (1 << _STEPS)
     longitude = (place.longitude + LONGITUDE_MAX) / (2 * LONGITUDE_MAX) * (1 << _STEPS)
     return _interleave(int(latitude), int(longitude))
 
 
-def place_of(score: float) -> Place:
+def place_of(score: float) -> Coordinates:
     """Decode a score to the centre of its cell. Scores are clamped, because ZADD can set any, even infinity."""
     bits = f"{int(min(max(score, 0), 2**64 - 1)):064b}"
     longitude, latitude = _middle(int(bits[::2], 2), LONGITUDE_MAX), _middle(int(bits[1::2], 2), LATITUDE_MAX)
-    return Place(longitude, latitude)
+    return Coordinates(longitude, latitude)
 
 
 def _middle(number: int, most: float) -> float:
@@ -77,7 +77,7 @@ def _middle(number: int, most: float) -> float:
     return max(min((low + high) / 2, most), -most)
 
 
-def distance(one: Place, other: Place, trigonometry: Trigonometry = PORTABLE) -> float:
+def distance(one: Coordinates, other: Coordinates, trigonometry: Trigonometry = PORTABLE) -> float:
     """Return the great-circle distance in metres."""
     sin, cos, asin = trigonometry
     across = sin((other.longitude * _RADIAN - one.longitude * _RADIAN) / 2)
@@ -92,21 +92,21 @@ def distance(one: Place, other: Place, trigonometry: Trigonometry = PORTABLE) ->
 class Area(NamedTuple):
     """A search area: a circle or a rectangle."""
 
-    centre: Place
+    centre: Coordinates
     width: float
     """The width in metres, or a circle's diameter."""
     height: float
     is_circle: bool
     trigonometry: Trigonometry = PORTABLE
 
-    def distance_of(self, place: Place) -> float | None:
+    def distance_of(self, place: Coordinates) -> float | None:
         """Return the distance from the centre in metres, or None if *place* is outside the area."""
         if self.is_circle:
             metres = distance(self.centre, place, self.trigonometry)
             return metres if metres <= self.width / 2 else None
         if EARTH_RADIUS * abs(place.latitude * _RADIAN - self.centre.latitude * _RADIAN) > self.height / 2:
             return None
-        if distance(place, Place(self.centre.longitude, place.latitude), self.trigonometry) > self.width / 2:
+        if distance(place, Coordinates(self.centre.longitude, place.latitude), self.trigonometry) > self.width / 2:
             return None
         return distance(self.centre, place, self.trigonometry)
 

@@ -250,13 +250,13 @@ def _naming(proposal: Line, followed: list[str]) -> Line:
 class TracedReception(Reception):
     """A `Reception` that records refused frames, which would otherwise look like lost ones."""
 
-    def __init__(self, authenticator: Authenticator, refusals: Refusals, witness: TraceSampler) -> None:
+    def __init__(self, authenticator: Authenticator, refusals: Refusals, sampler: TraceSampler) -> None:
         super().__init__(authenticator, refusals)
-        self._witness = witness
+        self._sampler = sampler
 
     def open(self, link: Link, frame: bytes) -> Opened | None:
         """Authenticate and decode *frame*. Return None if it is rejected, and record that while being watched."""
         opened = super().open(link, frame)
-        if opened is None and link.peer.replica_id is not None and self._witness.is_watched:
-            self._witness.refuses(frame, link.peer.replica_id, self._authenticator)
+        if opened is None and link.peer.replica_id is not None and self._sampler.is_watched:
+            self._sampler.refuses(frame, link.peer.replica_id, self._authenticator)
         return opened
