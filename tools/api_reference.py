@@ -279,7 +279,7 @@ def entry(name: str) -> Iterator[str]:
         yield f"`{signature_of(module, node.name, constructor)}`"
     yield from paragraphs_of(name, ast.get_docstring(node))
     if "." in name:
-        yield f"It is in `{module}`."
+        yield f"It is in `quorate.{name.rpartition('.')[0]}`."
     yield from list_of_members(name)
 
 

@@ -40,6 +40,7 @@ def lost_paths(text: str, folder: Path) -> list[str]:
     repository's folders; others, like `replica-0/votes.log`, are the reader's."""
     ours = {"benchmarks", "docs", "examples", "native", "src", "tests", "tools"}
     ours |= {package.parent.name for package in (ROOT / "src" / "quorate").glob("*/__init__.py")}
+    ours.remove("text")  # it also begins media types, such as `text/event-stream`
     return [
         path
         for path in QUOTED.findall(text)
