@@ -39,7 +39,7 @@ from quorate.messages.access import (
     encode_access,
 )
 from quorate.messages.approvals import OPEN_MAX, PROPOSAL_SECONDS, AuditEntry, Proposal
-from quorate.messages.legacy import legacy_code
+from quorate.messages.error_texts import code_of_text
 from quorate.messages.members import Membership, encode_members
 from quorate.messages.reasons import Code
 from quorate.net.alarm import microseconds_now
@@ -177,7 +177,7 @@ def _of_kind(kind: type[_Result], result: AccessResult) -> _Result:
         return result
     match result:
         case Refused(reason):
-            is_unknown = legacy_code(reason) is Code.UNKNOWN_OPERATION
+            is_unknown = code_of_text(reason) is Code.UNKNOWN_OPERATION
             raise PermissionDenied("this needs a newer state format: run `quorate upgrade`" if is_unknown else reason)
         case Proposed(number, approvals, needed):
             waiting = AwaitsApproval(f"proposal {number} has {approvals} of the {needed} approvals that it needs")

@@ -35,7 +35,8 @@ UNLIMITED: Final = 1 << 200
 POSTPONED: Final = (
     "TRYAGAIN not executed: the commands before this one have used up operation_work_ms, ask for less at once"
 )
-"""The error for a command postponed by the budget, which a gateway resends. The text is frozen (`messages.legacy`)."""
+"""The error for a command postponed by the budget, which a gateway resends. The text is frozen
+(`messages.error_texts`)."""
 
 
 class OutOfWork(Exception):

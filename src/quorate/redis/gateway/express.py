@@ -21,7 +21,7 @@ from quorate import native
 from quorate.errors import RequestFailed
 from quorate.gateways.ports import Invoker, has_long_links, is_throttled
 from quorate.gateways.weight import HEAVY_BYTES, Weight
-from quorate.messages.legacy import RESEND_SUFFIX
+from quorate.messages.error_texts import RESEND_SUFFIX
 from quorate.redis.engine.catalogue import COMMANDS
 from quorate.redis.gateway.abandoned import STALLED_SECONDS
 from quorate.redis.gateway.forms import SPECIAL_NAMES

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from quorate.messages.legacy import legacy_code
+from quorate.messages.error_texts import code_of_text
 from quorate.messages.reasons import Code
 from quorate.redis.engine.reply import OK as OK
 from quorate.redis.engine.reply import bulk as bulk
@@ -123,7 +123,7 @@ def end_of_reply(replies: bytes, position: int) -> int:
 
 def code_of(reply: bytes) -> Code:
     """Classify an error reply as a `Code`. Return `Code.OTHER` for any other reply."""
-    return legacy_code(reply[1:-2].decode("latin-1")) if reply[:1] == b"-" else Code.OTHER
+    return code_of_text(reply[1:-2].decode("latin-1")) if reply[:1] == b"-" else Code.OTHER
 
 
 def last_code(result: bytes) -> Code:

@@ -10,7 +10,7 @@ import hiredis
 
 from quorate.errors import QuorateError, RequestFailed
 from quorate.gateways.ports import Invoker
-from quorate.messages.legacy import legacy_code
+from quorate.messages.error_texts import code_of_text
 from quorate.messages.reasons import Code
 from quorate.redis.engine.operation import DATABASES, Pipeline, encode_command, encode_operation
 from quorate.redis.gateway.large import LargeInvoker
@@ -69,7 +69,7 @@ class ClusterEndpoint:
 
 
 def _code_of(reply: object) -> Code:
-    return legacy_code(str(reply)) if isinstance(reply, hiredis.ReplyError) else Code.OTHER
+    return code_of_text(str(reply)) if isinstance(reply, hiredis.ReplyError) else Code.OTHER
 
 
 async def ask(endpoint: Endpoint, *command: bytes, database: int = 0) -> Any:

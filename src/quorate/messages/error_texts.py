@@ -25,7 +25,7 @@ _PATTERNS: Final = {
 _match: Final = re.compile("|".join(f"(?P<{code}>{pattern})" for code, pattern in _PATTERNS.items())).match
 
 
-def legacy_code(text: str) -> Code:
+def code_of_text(text: str) -> Code:
     """The cause that a text describes, or `Code.OTHER`."""
     found = _match(text)
     return Code(found.lastgroup) if found and found.lastgroup else Code.OTHER

@@ -3,7 +3,7 @@
 import pytest
 
 from quorate.messages.access import NO_OPERATION
-from quorate.messages.legacy import legacy_code
+from quorate.messages.error_texts import code_of_text
 from quorate.messages.reasons import Code
 from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError
 from quorate.redis.engine.work import POSTPONED
@@ -11,7 +11,7 @@ from quorate.redis.gateway.replies import last_code
 
 
 def test_an_unknown_administrative_operation():
-    assert legacy_code(NO_OPERATION) is Code.UNKNOWN_OPERATION
+    assert code_of_text(NO_OPERATION) is Code.UNKNOWN_OPERATION
 
 
 @pytest.mark.parametrize("before", [b"", b":-1\r\n"])
