@@ -104,8 +104,8 @@ def test_dec_2_a_claim_from_before_a_recovery_does_not_outlive_it(how: str) -> N
     right = group.core(0).log.slots[2].decided
     assert right is not None
     group.say(1, Decided((Chosen(2, b"w" * 32),), 1), 3, run=False)
-    half = group.authenticators[1].refresh(b"n" * 32)
-    row = Recovery(1, 3, group.wall, half, group.wall)
+    key_share = group.authenticators[1].refresh(b"n" * 32)
+    row = Recovery(1, 3, group.wall, key_share, group.wall)
     for number in (0, 2, 3):
         group.core(number).tables.recoveries.rows[1] = row
         epochs.rise(group.core(number), row)

@@ -282,7 +282,7 @@ def test_guard_3_a_state_that_cannot_be_hashed_stops_execution_and_loses_nothing
 # ------------------------------------------------------------------------------------------------ GUARD-4
 
 
-class Deadly(NoAttempts):
+class Poisoned(NoAttempts):
     """A process that died several times of one batch. *skipped* is what an operator had skipped."""
 
     def __init__(self, number: int, skipped: set[int]) -> None:
@@ -293,19 +293,19 @@ class Deadly(NoAttempts):
     def objection(self, sequence_number: int, digest: bytes) -> str | None:
         return "it died" if sequence_number == self.number and sequence_number not in self.skipped else None
 
-    def deadly(self, sequence_number: int) -> bytes | None:
+    def poison_digest(self, sequence_number: int) -> bytes | None:
         return b"d" * 32 if sequence_number == self.number else None
 
     def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
         return sequence_number in self.skipped
 
 
-def test_guard_4_a_deadly_batch_is_not_executed_until_it_is_skipped() -> None:
+def test_guard_4_a_poison_batch_is_not_executed_until_it_is_skipped() -> None:
     group = Group(settings=SETTINGS)
     client = Asking(group)
     skipped: set[int] = set()
     for replica in group.replicas:
-        replica.core.guard.attempts = Deadly(3, skipped)
+        replica.core.guard.attempts = Poisoned(3, skipped)
     client.ask(b"add 1")
     assert client.ask(b"add 5", b"add 6") == set()
     group.advance(3000)
@@ -324,13 +324,13 @@ def test_guard_4_a_deadly_batch_is_not_executed_until_it_is_skipped() -> None:
     assert min(stable(group)) == 8
 
 
-def test_guard_4_who_restarts_before_a_deadly_batch_blames_no_primary() -> None:
+def test_guard_4_who_restarts_before_a_poison_batch_blames_no_primary() -> None:
     """The batch is not decided again yet, and the others wait for an operator too: nobody would follow."""
     group = Group(settings=SETTINGS)
     client = Asking(group)
     client.ask(b"add 1")
     restarted = group.core(3)
-    restarted.guard.attempts = Deadly(3, set())
+    restarted.guard.attempts = Poisoned(3, set())
     group.reaches = lambda sender, receiver, message: receiver != 3
     group.submit(group.request([b"add 5"], client.session, 2))
     group.advance(20_000)
@@ -342,7 +342,7 @@ def test_guard_4_who_restarts_before_a_deadly_batch_blames_no_primary() -> None:
 def test_guard_4_one_replica_that_skips_alone_is_noticed_and_gets_the_others_state() -> None:
     group = Group(settings=SETTINGS)
     client = Asking(group)
-    group.core(3).guard.attempts = Deadly(0, {3})
+    group.core(3).guard.attempts = Poisoned(0, {3})
     client.ask(b"add 1")
     client.ask(b"add 5")
     client.ask(b"add 1")

@@ -41,7 +41,7 @@ def test_member_2_one_transfer_is_enough_under_load(silent):
     scene = SlowTransfer()
     scene.reaches = lambda sender, receiver, message: sender != silent or not isinstance(message, LogEntries)
     scene.until(lambda: NEWCOMER in scene.honest)
-    scene.core(NEWCOMER).succession.learning.is_hindered = lambda: True
+    scene.core(NEWCOMER).succession.learning.fails_join_checks = lambda: True
     scene.wait(1.5)
 
     [fetched] = scene.fetched_checkpoints()
@@ -51,14 +51,14 @@ def test_member_2_one_transfer_is_enough_under_load(silent):
     [progress] = report_of(member).change.progress.values()
     assert fetched < progress.sequence_number <= newcomer.last_executed
 
-    newcomer.succession.learning.is_hindered = bool
+    newcomer.succession.learning.fails_join_checks = bool
     scene.until(lambda: scene.votes_of(NEWCOMER, 1))
 
 
 def test_member_2_a_newcomer_that_loses_the_log_fetches_another_checkpoint():
     scene = SlowTransfer()
     scene.until(lambda: NEWCOMER in scene.honest and len(scene.core(NEWCOMER).log_sources) > 1)
-    scene.core(NEWCOMER).succession.learning.is_hindered = lambda: len(scene.fetched_checkpoints()) < 2
+    scene.core(NEWCOMER).succession.learning.fails_join_checks = lambda: len(scene.fetched_checkpoints()) < 2
     scene.reaches = lambda sender, receiver, message: not isinstance(message, LogEntries)
     scene.until(lambda: scene.votes_of(NEWCOMER, 1))
 

@@ -87,7 +87,7 @@ def test_disk_5_a_digest_where_nothing_is_goes_again(group: Group) -> None:
     assert_repaired(group)
 
 
-def is_hindered(kinds: tuple[type, ...]) -> Filter:
+def fails_join_checks(kinds: tuple[type, ...]) -> Filter:
     """Nothing of these kinds reaches replica 2; the root of a state that it fetches does."""
     return lambda _, receiver, message: (
         receiver != 2 or not isinstance(message, kinds) or (isinstance(message, StatePieces) and not message.paths)
@@ -97,7 +97,7 @@ def is_hindered(kinds: tuple[type, ...]) -> Filter:
 def test_disk_5_what_is_fetched_is_not_below_what_is_stable_meanwhile(group: Group) -> None:
     """It has executed one number more, and that is stable while the state below it is still on its way."""
     session = group.open_session(timestamp=2)
-    reaches = is_hindered((StatePieces,))
+    reaches = fails_join_checks((StatePieces,))
     group.reaches = lambda sender, receiver, message: (
         reaches(sender, receiver, message) and not isinstance(message, Checkpoint)
     )
@@ -110,14 +110,14 @@ def test_disk_5_what_is_fetched_is_not_below_what_is_stable_meanwhile(group: Gro
     group.reaches = reaches
     group.advance(200)
     assert group.replicas[2].report().low_watermark == report.last_executed
-    group.reaches = is_hindered(())
+    group.reaches = fails_join_checks(())
     group.advance(3000)
     assert_repaired(group)
 
 
 def test_disk_5_a_state_that_others_vouch_against_is_never_stable(group: Group) -> None:
     """Not even when they have gone far ahead while it cannot be fetched: a restart would begin from it."""
-    group.reaches = is_hindered((StatePieces, FetchState))
+    group.reaches = fails_join_checks((StatePieces, FetchState))
     session = group.open_session(timestamp=2)
     table_of(group, 2).damage_value(KEYS[7], b"wrong")
     for timestamp in range(1, 9):
@@ -126,7 +126,7 @@ def test_disk_5_a_state_that_others_vouch_against_is_never_stable(group: Group) 
     stable = [dict(trace.details) for replica in range(4) for trace in group.traces[replica] if trace.event == "stable"]
     digests = {(details["sequence_number"], details["digest"]) for details in stable}
     assert len(digests) == len({number for number, _ in digests})
-    group.reaches = is_hindered(())
+    group.reaches = fails_join_checks(())
     group.advance(3000)
     assert value_of(group, 2, KEYS[7]) == value_of(group, 0, KEYS[7]) == b"right!!!!!!!!"
 

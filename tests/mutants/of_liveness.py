@@ -262,7 +262,7 @@ OF_LIVENESS = [
         "TIME-3",
     ),
     liveness(
-        "a deadly batch is executed again",
+        "a poison batch is executed again",
         "core.guard:may_execute",
         "objection is None",
         "True",

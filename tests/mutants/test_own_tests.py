@@ -98,7 +98,7 @@ OWN_TESTS: dict[str, Callable[[], None]] = {
     "a quorum of STUCK is enough": test_stuck.test_stuck_3_a_liar_and_two_slow_replicas_drop_nothing,
     "f + 1 votes end the vote": test_stuck_vote.test_no_correct_replica_drops_what_another_finishes,
     "a replay has a limit": test_stuck.test_stuck_2_a_slower_replay_undoes_no_result,
-    "a deadly batch is executed again": test_guard.test_guard_4_a_deadly_batch_is_not_executed_until_it_is_skipped,
+    "a poison batch is executed again": test_guard.test_guard_4_a_poison_batch_is_not_executed_until_it_is_skipped,
     "an early PRE-PREPARE still counts": partial(
         test_early_proposals.test_early_2_a_power_cut_of_all_and_a_liar_that_falls_silent_stop_no_view, Replica
     ),

@@ -10,7 +10,7 @@ import pytest
 from quorate.core.effects import Broadcast, Persist, Send, SendReply, Trace
 from quorate.messages.protocol import BackupAnswer, BackupPieces, Commit, Outcome, Prepare, Reply
 from quorate.messages.records import DecidedRecord, Record
-from quorate.runtime.driver import Driver
+from quorate.runtime.driver import SyncDriver
 from quorate.runtime.open_links import Roster
 
 A = b"a" * 32
@@ -50,7 +50,7 @@ def roster_of(*links: Any) -> Roster:
 def test_one_group_commit_before_everything_that_leaves(links: Any) -> None:
     link = links.replica(1)
     journal = NotingJournal([link])
-    driver = Driver(journal, roster_of(link), lambda trace: None)
+    driver = SyncDriver(journal, roster_of(link), lambda trace: None)
 
     driver.perform([Persist(RECORDS[0]), Broadcast(PREPARE, b"1"), Persist(RECORDS[1]), Broadcast(COMMIT, b"2")])
 
@@ -60,7 +60,7 @@ def test_one_group_commit_before_everything_that_leaves(links: Any) -> None:
 
 def test_nothing_leaves_when_it_cannot_be_kept(links: Any) -> None:
     link = links.replica(1)
-    driver = Driver(FullDisk([link]), roster_of(link), lambda trace: None)
+    driver = SyncDriver(FullDisk([link]), roster_of(link), lambda trace: None)
 
     with pytest.raises(OSError, match="No space left"):
         driver.perform([Broadcast(PREPARE, b"1"), Persist(RECORDS[0])])
@@ -74,7 +74,7 @@ def test_a_backup_goes_only_to_the_process_that_has_asked_for_one(links: Any) ->
     roster.backs_up(backup)
     pieces = BackupPieces(b"c" * 32, 1, 128, (), BackupAnswer.GIVEN, 0)
 
-    Driver(None, roster, lambda trace: None).perform([SendReply(pieces, b"state")])
+    SyncDriver(None, roster, lambda trace: None).perform([SendReply(pieces, b"state")])
 
     assert (backup.sent, gateway.sent) == ([b"state"], [])
 
@@ -82,7 +82,7 @@ def test_a_backup_goes_only_to_the_process_that_has_asked_for_one(links: Any) ->
 def test_each_effect_goes_where_it_says(links: Any) -> None:
     one, two, here, there, other = links.replica(1), links.replica(2), links.client(), links.client(), links.client(A)
     traces: list[Trace] = []
-    driver = Driver(NotingJournal([]), roster_of(one, two, here, there, other), traces.append)
+    driver = SyncDriver(NotingJournal([]), roster_of(one, two, here, there, other), traces.append)
     reply = Reply(0, b"c" * 32, 1, 1, Outcome.EXECUTED, (b"",), 0)
 
     driver.perform([Send(2, PREPARE, b"s"), Broadcast(PREPARE, b"b"), SendReply(reply, b"r"), Trace("event", {})])
@@ -96,7 +96,7 @@ def test_each_effect_goes_where_it_says(links: Any) -> None:
 def test_what_finds_no_link_or_no_room_is_counted(links: Any) -> None:
     full = links.replica(1)
     full.is_full = True
-    driver = Driver(NotingJournal([]), roster_of(full), lambda trace: None)
+    driver = SyncDriver(NotingJournal([]), roster_of(full), lambda trace: None)
 
     driver.perform([Send(1, PREPARE, b""), Send(2, PREPARE, b""), Broadcast(PREPARE, b"")])
 

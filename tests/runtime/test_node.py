@@ -17,7 +17,7 @@ from quorate.messages.records import DecidedRecord
 from quorate.messages.report import Refused
 from quorate.persistence.memory import MemoryJournal
 from quorate.runtime.awake_clock import STANDSTILL
-from quorate.runtime.driver import Driver
+from quorate.runtime.driver import SyncDriver
 from quorate.runtime.node import TURN_FRAMES_MAX, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.reception import Reception, Refusals
@@ -118,7 +118,7 @@ class Bench:
         self.inspected: list[Any] = []
         self.node = Node(
             self.core,
-            Driver(MemoryJournal(), self.roster, lambda trace: None),
+            SyncDriver(MemoryJournal(), self.roster, lambda trace: None),
             self.roster,
             Reception(FakeAuthenticator(), self.refusals),
             lambda link, inspect: self.inspected.append(link),
@@ -362,7 +362,7 @@ def test_a_broken_rule_reaches_the_loop_and_nothing_leaves(links: Any) -> None:
 def test_while_nothing_can_be_kept_it_answers_questions_and_takes_no_turn(links: Any) -> None:
     """A full disk: whoever asks hears about it; the rest of what comes is lost, as on a line that fails."""
 
-    class Full(Driver):
+    class Full(SyncDriver):
         trouble = "votes.log cannot be written: No space left on device"
 
     async def play() -> None:
@@ -390,7 +390,7 @@ def test_while_nothing_can_be_kept_it_answers_questions_and_takes_no_turn(links:
 def test_while_its_disk_hangs_it_answers_questions(links: Any) -> None:
     """Behind a disk that is only slow, frames wait. Behind one that hangs, nobody would learn why it is silent."""
 
-    class Behind(Driver):
+    class Behind(SyncDriver):
         is_behind = True
 
     async def play() -> None:

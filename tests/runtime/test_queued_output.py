@@ -42,7 +42,7 @@ def numbers_in(text):
     [
         "sys.stderr.write('the end')",
         "raise RuntimeError('the end')",
-        "lifetime.own_command = lambda: [sys.executable, '-c', 'exit(\"the end\")']; lifetime.begin_anew()",
+        "lifetime.own_command = lambda: [sys.executable, '-c', 'exit(\"the end\")']; lifetime.reexec()",
     ],
     ids=["exit", "error", "exec"],
 )

@@ -149,19 +149,19 @@ def test_the_fixture_comes_with_the_package_and_costs_nothing_until_it_is_used(t
 
 
 @quorate.replicated
-class Twin:
+class Comparer:
     count: int = 0
 
     def compare(self, name: str) -> list[object]:
-        other = quorate.open_object(Twin, name)
+        other = quorate.open_object(Comparer, name)
         return [other == self, other != self, other in [self], len({other, self})]
 
 
 def test_objects_with_equal_fields_are_not_equal():
     with LocalCluster() as cluster:
-        assert cluster.open(Twin, "a").compare("b") == [False, True, False, 2]
-        assert cluster.open(Twin, "a").compare("a") == [True, False, True, 1]
-    assert Twin() != Twin()
+        assert cluster.open(Comparer, "a").compare("b") == [False, True, False, 2]
+        assert cluster.open(Comparer, "a").compare("a") == [True, False, True, 1]
+    assert Comparer() != Comparer()
 
 
 @pytest.mark.parametrize("timeout", [None, 3])

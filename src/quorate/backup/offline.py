@@ -136,7 +136,7 @@ def back_up_folders(
                 if diverged_at is not None and diverged_at <= number:
                     taken = f"the backup has the state of replica {one.replica.replica_id}; --from chooses another"
                     remarks.append(f"the replicas have diverged by batch {diverged_at}: {taken}")
-                remarks += *result.remarks, *_deadly_batches(kept)
+                remarks += *result.remarks, *_poison_batches(kept)
                 return result._replace(remarks=tuple(remarks), different=list(_outvoted(one, number, kept)))
     raise BackupRefused(f"{'; '.join(remarks)}; take another replica's folder")
 
@@ -506,7 +506,7 @@ def _disputed(checkpoint: int, kept: Sequence[_Kept]) -> Iterator[str]:
             )
 
 
-def _deadly_batches(kept: Sequence[_Kept]) -> list[str]:
+def _poison_batches(kept: Sequence[_Kept]) -> list[str]:
     """Return warnings about batches that a replica could not finish, and that may stop a restore too."""
     remarks: list[str] = []
     for replica in (one.replica for one in kept):

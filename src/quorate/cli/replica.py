@@ -30,15 +30,15 @@ from quorate.runtime.bootstrap import run_replica
 from quorate.runtime.crashes import (
     REPORTED_FILE,
     first_failure,
-    go_on_in_python,
     is_bus_error,
     is_panic,
+    reexec_in_python,
     take_crash,
     was_in_method,
     watch_for_crashes,
     watch_for_failures,
 )
-from quorate.runtime.lifetime import accept_stop_signals, begin_anew, use_common_hash_seed
+from quorate.runtime.lifetime import accept_stop_signals, reexec, use_common_hash_seed
 from quorate.runtime.method_output import capture_method_output
 from quorate.runtime.telemetry import LogFormat, configure_logging
 from quorate.text.address import Address
@@ -133,7 +133,7 @@ def _run(folder: Path, metrics: Address | None, relay_output: bool) -> None:
     keep_informed(fittings.pulse, _describe)
     try:
         if uvloop.run(_serve(loaded, metrics, fittings)):
-            begin_anew()
+            reexec()
     except ConfigurationError:
         raise
     except UnknownStateFormat as error:  # nothing is broken: this program is older than its cluster
@@ -194,4 +194,4 @@ def _leave_compiled_parts(replica_id: int, crash: str, error: BaseException | No
     """Log the crash, and restart without the native extension."""
     fields = {"replica": replica_id, "crash": crash, "remedy": "it continues in Python, slower; please report this"}
     logging.getLogger("quorate").error("compiled-parts-crashed", exc_info=error, extra={"fields": fields})
-    go_on_in_python(crash)
+    reexec_in_python(crash)

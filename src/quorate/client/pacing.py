@@ -30,7 +30,7 @@ ONE_IN: Final = 16
 """In steady state, one request in this many is multicast so that backups can time the primary."""
 STALL: Final = 30_000
 """An answer has stalled if it takes this many microseconds more than four times the shortest of the last ones."""
-WARY_FACTOR: Final = 2
+STALL_BACKOFF_FACTOR: Final = 2
 """After a stall, all requests are multicast for so many times its length. Other samples are spaced in time, so they
 would miss a primary that serves a few requests at once and then pauses. Now stalls that the backups cannot see take at
 most a third of the time."""
@@ -106,7 +106,7 @@ class Pacing(FixedPacing):
         self._eager = EAGER_SAMPLES
         self._unsampled = 0
         """Number of requests since the last one that was multicast to time the primary."""
-        self._wary_until = 0
+        self._backoff_until = 0
         self._largest = self._largest_until = 0
         """Size of the largest recent results, and when that record expires."""
 
@@ -119,7 +119,7 @@ class Pacing(FixedPacing):
         """Record a request's latency, including retransmissions: the caller waited that long."""
         if 0 < 4 * self._estimator.shortest < now - began - STALL:
             stall = min(now - began, _RETRANSMISSIONS_PER_VIEW_CHANGE * self._first_interval)
-            self._wary_until = max(self._wary_until, now + WARY_FACTOR * stall)
+            self._backoff_until = max(self._backoff_until, now + STALL_BACKOFF_FACTOR * stall)
         self._estimator.note(now - began, size + results, now)
         if results >= SAMPLE_BYTES:
             self._largest = max(results, self._largest if now <= self._largest_until else 0)
@@ -141,7 +141,7 @@ class Pacing(FixedPacing):
 
     def samples(self, view: int, now: int) -> bool:
         """Decide whether to multicast the next request, so that backups can time the primary."""
-        if now < self._wary_until and self._has_samples:
+        if now < self._backoff_until and self._has_samples:
             return True
         round_trip = self._estimator.shortest
         if view != self._view or round_trip > 2 * self._usual + NEAR:

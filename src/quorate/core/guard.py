@@ -101,7 +101,7 @@ class Attempts(Protocol):
     def objection(self, sequence_number: int, digest: bytes) -> str | None:
         """Return the reason to refuse a batch that has a `waiting_record` or crashed the process too often."""
 
-    def deadly(self, sequence_number: int) -> bytes | None:
+    def poison_digest(self, sequence_number: int) -> bytes | None:
         """Return this batch's digest if it has crashed the process too often."""
 
     def is_skipped(self, sequence_number: int, digest: bytes) -> Skip:
@@ -140,7 +140,7 @@ class NoAttempts:
         """Return None: no batch is refused."""
         return None
 
-    def deadly(self, sequence_number: int) -> bytes | None:
+    def poison_digest(self, sequence_number: int) -> bytes | None:
         """Return None: no crashes are recorded."""
         return None
 
@@ -317,7 +317,7 @@ def stops_execution(core: Core) -> bool:
 def _foresee(core: Core) -> None:
     """After a restart, flag a next batch known to crash the process, before it commits again (GUARD-4)."""
     number = core.last_executed + 1
-    digest = core.guard.attempts.deadly(number)
+    digest = core.guard.attempts.poison_digest(number)
     if digest is not None and may_execute(core, number, digest):
         core.guard.batch = None
 

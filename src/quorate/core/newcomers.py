@@ -227,7 +227,7 @@ def say_ready(core: Core) -> None:
     if change is None or row is None or change.border or core.diverged_at is not None:
         return
     learning.ready_due = core.now + min(READY_INTERVALS * core.status_interval, READY_LASTS // 3)
-    if core.succession.has_lost_votes or learning.is_hindered():
+    if core.succession.has_lost_votes or learning.fails_join_checks():
         return
     learning.timestamp = max(core.wall, learning.timestamp + 1, row.timestamp + 1)
     request = ready_request(key, learning.timestamp, change.since)

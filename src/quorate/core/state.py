@@ -185,7 +185,7 @@ class Learning:
         self.ready_due = 0
         self.timestamp = 0
         """The timestamp of its last ready request."""
-        self.is_hindered: Callable[[], bool] = bool
+        self.fails_join_checks: Callable[[], bool] = bool
         """Whether a local problem would prevent execution, although the state is here."""
 
 

@@ -42,14 +42,14 @@ from quorate.runtime.disk.old_copy import mark_old_copy, read_old_copy
 from quorate.runtime.disk.results_file import ResultsFile
 from quorate.runtime.disk.space_watch import SpaceWatch
 from quorate.runtime.divergence.recorder import Recorder, attach_call_log
-from quorate.runtime.driver import Outlet
+from quorate.runtime.driver import Driver
 from quorate.runtime.exec_state import RestartNotes, hand_over, pass_on, read_passed, take_notes
 from quorate.runtime.health.disk_probe import DiskProbe
 from quorate.runtime.health.inspection import Inspector, Parts
 from quorate.runtime.health.monitor import HealthChecker, Sources
 from quorate.runtime.health.monitors import Monitors
 from quorate.runtime.health.readiness import why_not_voting
-from quorate.runtime.join_checks import Hindrances
+from quorate.runtime.join_checks import JoinChecks
 from quorate.runtime.logged_service import LoggedService
 from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.node import Core, Node
@@ -202,7 +202,7 @@ class Assembly:
     def retire(self) -> None:
         """Break reference cycles when the configuration ends. The garbage collector cannot see through native code."""
         self.telemetry.standing = dict
-        self.replica.core.succession.learning.is_hindered = bool
+        self.replica.core.succession.learning.fails_join_checks = bool
 
     def hear_of(self, chain: tuple[bytes, ...]) -> None:
         """Verify a peer's configuration chain, and move to its latest configuration if that is newer."""
@@ -214,8 +214,8 @@ class Assembly:
     def _check_newcomers(self, clock: Clock) -> Reachability:
         """Install the readiness check that a newcomer must pass before it joins."""
         reachability = Reachability(self.folder, self._next_replicas, self.roster, clock.now)
-        hindrances = Hindrances(self.folder, self.found.service, reachability, self.telemetry, clock.now)
-        self.replica.core.succession.learning.is_hindered = hindrances.check
+        join_checks = JoinChecks(self.folder, self.found.service, reachability, self.telemetry, clock.now)
+        self.replica.core.succession.learning.fails_join_checks = join_checks.check
         return reachability
 
     def could_vote(self) -> bool:
@@ -262,7 +262,7 @@ class Assembly:
             self.replica.core.history = HistoryWriter(log, limit, self.found.keeper, self.telemetry)
         return log
 
-    def _driver(self, fittings: Fittings) -> Outlet:
+    def _driver(self, fittings: Fittings) -> Driver:
         """Create the driver that performs the core's effects."""
         if fittings.are_ordinary and self.switchboard is not None and isinstance(self.replica, CompiledReplica):
             keeper = self.found.keeper if isinstance(self.found.keeper, CompiledDiskWriter) else None

@@ -20,7 +20,7 @@ from quorate.native.replica import CompiledReplica
 from quorate.net.switchboard import Switchboard
 from quorate.runtime.awake_clock import AwakeClock
 from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
-from quorate.runtime.driver import Outlet, records_of
+from quorate.runtime.driver import Driver, records_of
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Link
 
@@ -51,7 +51,7 @@ class TurnTaker(Protocol):
         """Stop running event loop turns."""
 
 
-class CompiledDriver(Outlet):
+class CompiledDriver(Driver):
     """Performs effects in native code, after persisting their records: to disk, or without a *keeper* to memory."""
 
     node: TurnTaker

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Final, NoReturn
 
 from quorate import native
 from quorate.contract import nesting
-from quorate.runtime.lifetime import begin_anew
+from quorate.runtime.lifetime import reexec
 
 if TYPE_CHECKING or native.is_used:
     import quorate_native
@@ -99,7 +99,7 @@ def first_failure(error: BaseException) -> str:
     return " ".join(first.replace("\0", " ").split())[:_REASON_MAX]
 
 
-def go_on_in_python(crash: str) -> NoReturn:
+def reexec_in_python(crash: str) -> NoReturn:
     """Re-execute this process without the native extension, passing *crash* as the reason."""
     os.environ[native.CRASH] = crash
-    begin_anew()
+    reexec()

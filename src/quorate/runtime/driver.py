@@ -43,7 +43,7 @@ def records_of(effects: Sequence[Effect]) -> list[Record]:
     return [effect.record for effect in effects if isinstance(effect, Persist)]
 
 
-class Outlet:
+class Driver:
     """Base class of drivers. Subclasses must persist records before sending messages that depend on them."""
 
     def __init__(self, roster: Roster, trace: Callable[[Trace], None]) -> None:
@@ -131,7 +131,7 @@ class Outlet:
             self.dropped_frames += 1
 
 
-class Driver(Outlet):
+class SyncDriver(Driver):
     """Carries out the effects of a turn in their order. The records of the whole turn are written first and together
     (a group commit), so nothing is sent before what it depends on is written. Without a journal nothing is written."""
 
@@ -152,7 +152,7 @@ class Driver(Outlet):
         return self._journal.records() if isinstance(self._journal, MemoryJournal) else []
 
 
-class PatientDriver(Outlet):
+class AsyncDriver(Driver):
     """A driver that commits asynchronously.
 
     Turns continue during a commit. Their effects queue in order, and form the next group commit.

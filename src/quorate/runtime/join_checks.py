@@ -22,7 +22,7 @@ QUIET_US: Final = 3_000_000
 """Grace period before missing links are logged. The first probes take time even in a healthy network."""
 
 
-class Hindrances:
+class JoinChecks:
     """Checks that a joining replica has the code of the replicated classes, a writable folder, and links to its future
     peers."""
 

@@ -57,7 +57,7 @@ def hold_folder(folder: Path) -> Iterator[None]:
         yield
 
 
-def begin_anew() -> NoReturn:
+def reexec() -> NoReturn:
     """Replace this process by a new one with the same arguments. The program is read from disk again, and nothing
     that ran before is left in memory."""
     drain_output()
@@ -98,7 +98,7 @@ def use_common_hash_seed(service: str | None) -> None:
     """Re-execute this process if it lacks the service's hash seed, which Python reads only at startup."""
     if lacks_hash_seed(service):
         os.environ |= environment_for(service)
-        begin_anew()
+        reexec()
 
 
 def is_running(folder: Path) -> bool:

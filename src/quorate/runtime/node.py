@@ -21,7 +21,7 @@ from quorate.net.switchboard import Switchboard
 from quorate.runtime.awake_clock import AwakeClock
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.crashes import raise_if_failed
-from quorate.runtime.driver import Outlet
+from quorate.runtime.driver import Driver
 from quorate.runtime.health.hearing import Hearing
 from quorate.runtime.inbox import Inbox
 from quorate.runtime.open_links import Roster
@@ -83,7 +83,7 @@ class Node:
     def __init__(
         self,
         core: Core,
-        driver: Outlet,
+        driver: Driver,
         roster: Roster,
         reception: Reception,
         inspect: Callable[[Link, Inspect], None],

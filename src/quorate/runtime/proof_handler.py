@@ -23,7 +23,7 @@ from quorate.proofs.evidence import Evidence
 from quorate.proofs.observations import Observations, is_from_sender
 from quorate.proofs.signer import RateLimit, ReceiptSigner
 from quorate.proofs.store import EvidenceStore
-from quorate.runtime.driver import Outlet
+from quorate.runtime.driver import Driver
 from quorate.runtime.ports import Link
 from quorate.runtime.telemetry import Telemetry
 
@@ -40,7 +40,7 @@ class ProofHandler:
         folder: ReplicaFolder,
         replica: Replica,
         authenticator: ReplicaAuthenticator,
-        driver: Outlet,
+        driver: Driver,
         telemetry: Telemetry,
     ) -> None:
         configuration = folder.configuration

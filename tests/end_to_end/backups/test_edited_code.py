@@ -146,7 +146,7 @@ def test_a_slow_batch_that_ends_after_skip_is_not_acknowledged_and_then_lost(up,
     assert ask(b"get") == b"2"
 
 
-def test_a_deadly_timer_is_dropped_and_runs_once_its_class_is_corrected(up, helpers) -> None:
+def test_a_poison_timer_is_dropped_and_runs_once_its_class_is_corrected(up, helpers) -> None:
     later = """
     def later(self, size: int) -> int:
         return max(quorate.call_later(number / 1000, self._grow, size) for number in range(250))

@@ -24,7 +24,7 @@ SERVICE = """
 import os
 from quorate.services.counter import CounterService
 
-class Deadly(CounterService):
+class Poisoned(CounterService):
     def execute(self, operation, context):
         if operation == b"crash" or os.path.exists(__file__ + ".broken"):
             os.abort()
@@ -69,9 +69,9 @@ def ask_in_vain(cluster: ClusterFolder, operation: bytes, seconds: float) -> Non
 
 @pytest.mark.processes
 def test_it_is_refused_after_some_deaths_and_can_be_skipped(tmp_path: Path, helpers: Any) -> None:
-    (tmp_path / "deadly.py").write_text(SERVICE)
+    (tmp_path / "poisoned.py").write_text(SERVICE)
     addresses = [(LOOPBACK, port) for port in free_ports(4)]
-    cluster = create_cluster(tmp_path / "cluster", addresses, "deadly:Deadly", new_settings(call_cpu_ms=0))
+    cluster = create_cluster(tmp_path / "cluster", addresses, "poisoned:Poisoned", new_settings(call_cpu_ms=0))
     replicas = Restarted(cluster, tmp_path)
 
     def refusals() -> list[str]:
@@ -101,9 +101,9 @@ def test_it_is_refused_after_some_deaths_and_can_be_skipped(tmp_path: Path, help
 @pytest.mark.processes
 def test_a_restart_ends_the_refusal_of_a_batch_that_was_acknowledged(tmp_path: Path, helpers: Any) -> None:
     """A broken release dies in the replay. Clients know the batch's results, so it cannot be skipped."""
-    (tmp_path / "deadly.py").write_text(SERVICE)
+    (tmp_path / "poisoned.py").write_text(SERVICE)
     addresses = [(LOOPBACK, free_ports(1)[0])]
-    cluster = create_cluster(tmp_path / "cluster", addresses, "deadly:Deadly")
+    cluster = create_cluster(tmp_path / "cluster", addresses, "poisoned:Poisoned")
     replicas = Restarted(cluster, tmp_path)
 
     def is_told_to_restart() -> bool:
@@ -113,10 +113,10 @@ def test_a_restart_ends_the_refusal_of_a_batch_that_was_acknowledged(tmp_path: P
     try:
         assert ask(cluster, b"add 5", 20) == b"5"
         replicas.end()
-        (tmp_path / "deadly.py.broken").touch()
+        (tmp_path / "poisoned.py.broken").touch()
         helpers.eventually(is_told_to_restart, "a refusal", 90)
         replicas.end()
-        (tmp_path / "deadly.py.broken").unlink()
+        (tmp_path / "poisoned.py.broken").unlink()
         replicas.restart()
         assert ask(cluster, b"add 1", 20) == b"6"
     finally:

@@ -225,22 +225,22 @@ def test_nothing_stays_done_when_it_is_stopped(name: str, running: Any) -> None:
     def is_stopped() -> bool:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "T"
 
-    def is_hindered() -> bool:
+    def fails_join_checks() -> bool:
         told = None if is_stopped() else asyncio.run(tell(replica))
         return told is None or bool(told.lies or told.deaf_to)
 
     arguments = ["attack", name, str(running.directory), "--replica", "3", "--seconds", "120"]
     attack = subprocess.Popen([sys.executable, "-m", "quorate", *arguments], stderr=subprocess.DEVNULL)
     try:
-        assert not is_hindered()
-        wait_until(is_hindered)
+        assert not fails_join_checks()
+        wait_until(fails_join_checks)
         attack.terminate()
         assert attack.wait(60) == 1
     finally:
         attack.kill()
         attack.wait()
 
-    wait_until(lambda: not is_hindered())
+    wait_until(lambda: not fails_join_checks())
 
 
 def processes_with(word: str) -> list[str]:

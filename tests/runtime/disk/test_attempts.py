@@ -8,7 +8,7 @@ import pytest
 
 from quorate.errors import ConfigurationError
 from quorate.runtime.disk import skipped
-from quorate.runtime.disk.attempts import DEATHS_MAX, FILE, WARY, Executing, note_operation, read_notes
+from quorate.runtime.disk.attempts import CRASH_BACKOFF_BATCHES, DEATHS_MAX, FILE, Executing, note_operation, read_notes
 from quorate.runtime.disk.skipped import Batch, read_skipped, write_skipped
 
 HERE, ELSEWHERE = "aa" * 16, "bb" * 16
@@ -74,14 +74,14 @@ def test_deaths_in_different_batches_are_accidents(tmp_path: Path) -> None:
 
 
 def test_after_a_death_nothing_is_executed_before_it_is_decided(tmp_path: Path) -> None:
-    """A view change may give the deadly operation another number, or its batch another digest."""
+    """A view change may give the poison operation another number, or its batch another digest."""
     assert not Executing(tmp_path, HERE).is_wary(7)
     die(tmp_path, 7)
     life = Executing(tmp_path, HERE)
 
     assert life.is_wary(7)
     assert life.is_wary(8)
-    assert not life.is_wary(7 + WARY)
+    assert not life.is_wary(7 + CRASH_BACKOFF_BATCHES)
 
 
 def test_a_batch_that_is_skipped_while_the_replica_runs_has_no_objection_any_more(tmp_path: Path) -> None:

@@ -21,7 +21,7 @@ from quorate.runtime import driver as drivers
 from quorate.runtime.disk import disk_writer as keepers
 from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
 from quorate.runtime.disk.disk_writer import DiskWriter, PythonDiskWriter
-from quorate.runtime.driver import PatientDriver
+from quorate.runtime.driver import AsyncDriver
 from quorate.runtime.open_links import Roster
 from support.deadlines import scaled
 from support.needs import needs_native
@@ -74,7 +74,7 @@ class Bench:
             self.keeper = CompiledDiskWriter(journal, self.states)
         roster = Roster()
         roster.add(link)
-        self.driver = PatientDriver(self.keeper, roster, lambda trace: None)
+        self.driver = AsyncDriver(self.keeper, roster, lambda trace: None)
         self.freed = 0
         self.driver.when_free = self.free
 

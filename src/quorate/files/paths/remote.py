@@ -280,7 +280,11 @@ class Remote:
         """
         if self.file is not None and is_exclusive:
             raise self.error(errno.EEXIST)
-        wanted = op.SetAttributes(FOUND, 0o666 & ~system.umask()) if self.file is None else _succeeding(self.regular)
+        wanted = (
+            op.SetAttributes(FOUND, 0o666 & ~system.umask())
+            if self.file is None
+            else _inherited_attributes(self.regular)
+        )
         self.need_rights(os.W_OK)
         return self._draft(wanted, op.RenameFlag.NO_REPLACE if is_exclusive else op.RenameFlag.REPLACE)
 
@@ -367,7 +371,7 @@ def _stamp(like: Status, mode: int | None) -> op.SetAttributes:
     return op.SetAttributes(FOUND, mode, atime=atime, mtime=mtime)
 
 
-def _succeeding(old: Attributes) -> op.SetAttributes:
+def _inherited_attributes(old: Attributes) -> op.SetAttributes:
     """Return the attributes that a replacement inherits from *old*: its mode, and its owner and group if allowed."""
     caller = this_process()
     uid = old.uid if caller.uid == 0 else None

@@ -29,7 +29,7 @@ from quorate.lab.attack.turncoat import SwitchableCore
 from quorate.net.links import LinkHandler
 from quorate.runtime.assembly import Assembly, Fittings
 from quorate.runtime.bootstrap import run_replica
-from quorate.runtime.lifetime import begin_anew, use_common_hash_seed
+from quorate.runtime.lifetime import reexec, use_common_hash_seed
 from quorate.runtime.method_output import capture_method_output
 from quorate.runtime.ports import SystemClock
 from quorate.runtime.reception import Reception, Refusals
@@ -208,7 +208,7 @@ def lab_replica(folder: Path, log_level: str, relay_output: bool) -> None:
     capture_method_output(loaded, is_relayed=relay_output)
     try:
         if uvloop.run(run_replica(loaded, LabFittings(loaded))):
-            begin_anew()
+            reexec()
     except HasLeft:
         sys.exit(ExitCode.LEFT)
     except ConfigurationError:

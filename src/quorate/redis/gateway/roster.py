@@ -149,7 +149,7 @@ class Roster:
         has_script = any(name_of_command(each) in SCRIPTS for each in split_commands(commands))
         return self._rules_of(session.user.name).denied_to_scripts() if has_script else []
 
-    def trespassers(self, name: bytes) -> list[Session]:
+    def unauthorised_sessions(self, name: bytes) -> list[Session]:
         """Return the sessions with a subscription or MONITOR that this user's current rules forbid.
 
         This includes sessions that subscribed as this user and have since switched to another.

@@ -49,7 +49,7 @@ the same one twice.
 """
 STUCK_DEATHS: Final = 2
 """Number of crashes in one batch after which its operation is reported as stuck. One may be a kill of all replicas."""
-WARY: Final = 256
+CRASH_BACKOFF_BATCHES: Final = 256
 """Number of batches after a crash for which tentative execution is disabled."""
 _MAGIC: Final = b"QUOREXE1"
 _POSITION: Final = Struct("q")
@@ -134,7 +134,9 @@ class Executing:
         self.words: Final = memoryview(self._map)[_OPERATION_AT:_LAST_WORDS_AT]
         """The buffer in which `note_operation` records the next operation."""
         self._suspect = notes.suspect
-        self._wary_until = 0 if notes.suspect is None else notes.suspect.batch.sequence_number + WARY
+        self._backoff_until = (
+            0 if notes.suspect is None else notes.suspect.batch.sequence_number + CRASH_BACKOFF_BATCHES
+        )
 
     @property
     def quiet_file(self) -> mmap.mmap | None:
@@ -142,7 +144,7 @@ class Executing:
         because a batch failed recently or one above the stable checkpoint is skipped or stuck."""
         entries: list[Batch | StuckRecord] = [*self._skipped_now(), *self.stuck]
         unusual = max((one.sequence_number for one in entries), default=0)
-        is_quiet = self._suspect is None and unusual <= self.stable and self._done() >= self._wary_until
+        is_quiet = self._suspect is None and unusual <= self.stable and self._done() >= self._backoff_until
         return self._map if is_quiet else None
 
     @property
@@ -215,7 +217,7 @@ class Executing:
         if (record := waiting_record(self, sequence_number, digest)) is not None:
             return record.describe()
         suspect = self._suspect
-        if suspect is None or self.deadly(sequence_number) != digest:
+        if suspect is None or self.poison_digest(sequence_number) != digest:
             return None
         if covers(self.is_skipped(sequence_number, digest), suspect.position):
             return None
@@ -230,7 +232,7 @@ class Executing:
             f"{suspect.describe()}. It does not execute it again until it is restarted. {remedy}"
         )
 
-    def deadly(self, sequence_number: int) -> bytes | None:
+    def poison_digest(self, sequence_number: int) -> bytes | None:
         """Return this batch's digest if it has crashed the process too often."""
         suspect = self._suspect if self._has_died else None
         if suspect is None or suspect.deaths < DEATHS_MAX or suspect.batch.sequence_number != sequence_number:
@@ -260,7 +262,7 @@ class Executing:
 
     def is_wary(self, sequence_number: int) -> bool:
         """Whether this sequence number closely follows a crash."""
-        return sequence_number < self._wary_until
+        return sequence_number < self._backoff_until
 
     def _done(self) -> int:
         """The number of the highest batch that was executed."""

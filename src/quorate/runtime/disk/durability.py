@@ -38,7 +38,7 @@ from quorate.runtime.disk.replay_conditions import (
 )
 from quorate.runtime.disk.results_file import RESULTS_FILE
 from quorate.runtime.disk.stored_state import StoredStates
-from quorate.runtime.driver import Driver, Outlet, PatientDriver
+from quorate.runtime.driver import AsyncDriver, Driver, SyncDriver
 from quorate.runtime.exec_state import take_over
 from quorate.runtime.lifetime import has_started, mark_started
 from quorate.runtime.open_links import Roster
@@ -69,11 +69,11 @@ class Found(NamedTuple):
     conditions: Conditions | None = None
     """The settings and code recorded with the storage, or None without storage."""
 
-    def driver(self, roster: Roster, trace: Callable[[Trace], None]) -> Outlet:
+    def driver(self, roster: Roster, trace: Callable[[Trace], None]) -> Driver:
         """Create the driver that performs the core's effects."""
         if self.keeper is not None:
-            return PatientDriver(self.keeper, roster, trace)
-        return Driver(MemoryJournal(), roster, trace)  # see `runtime.exec_state`
+            return AsyncDriver(self.keeper, roster, trace)
+        return SyncDriver(MemoryJournal(), roster, trace)  # see `runtime.exec_state`
 
 
 def storage_of(folder: ReplicaFolder) -> Path:

@@ -32,7 +32,7 @@ from quorate.net.links import Dialer
 from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.durability import Found
 from quorate.runtime.divergence.recorder import Recorder
-from quorate.runtime.driver import Outlet
+from quorate.runtime.driver import Driver
 from quorate.runtime.health.hearing import is_silent
 from quorate.runtime.health.monitor import HealthChecker
 from quorate.runtime.health.monitors import Monitors, without_data
@@ -64,7 +64,7 @@ class Parts(NamedTuple):
     authenticator: ReplicaAuthenticator
     roster: Roster
     refusals: Refusals
-    driver: Outlet
+    driver: Driver
     clock: Clock
     found: Found
     health: HealthChecker

@@ -215,7 +215,7 @@ class Sandbox:
         if len(keys) + len(arguments) > _LISTED_MAX:
             work.spend(_work_of_equal_hashes({*keys, *arguments}, self.prices))
         if is_alone or self._state is None:
-            self._begin_anew()
+            self._reset()
         if size + len(bytecode) > _LONG:
             require_free_memory(2 * SCRIPT_MEMORY + size)
         host.context, memory, garbage = context, SCRIPT_MEMORY // (1 if is_alone else 2), _GARBAGE_MAX + 1
@@ -242,7 +242,7 @@ class Sandbox:
             return len(keys), *keys, *arguments
         return self._state.table_from(keys), self._state.table_from(arguments)
 
-    def _begin_anew(self) -> None:
+    def _reset(self) -> None:
         self._state = self._main = None
         self._loaded.clear()
         require_free_memory(2 * SCRIPT_MEMORY)

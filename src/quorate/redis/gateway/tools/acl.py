@@ -225,7 +225,7 @@ def _setuser(session: Session, roster: Roster, words: list[bytes]) -> bytes:
         raise CommandError(f"ERR quorate: a gateway has at most {USERS_MAX} such users")
     rules = Rules() if user is None or user.rules is None else user.rules
     users.set_rules(name, rules.changed(words[1:]))
-    end_sessions(roster.trespassers(name), session, roster)
+    end_sessions(roster.unauthorised_sessions(name), session, roster)
     for other in list(roster.sessions.values()):
         if other.user.name == name:
             roster.peers[other.number].apply_rules()
@@ -243,7 +243,7 @@ def _deluser(session: Session, roster: Roster, words: list[bytes]) -> bytes:
     for user in found:
         roster.users.remove(user.name)
         own = [each for each in roster.sessions.values() if each.user.name == user.name]
-        end_sessions(own + roster.trespassers(user.name), session, roster)
+        end_sessions(own + roster.unauthorised_sessions(user.name), session, roster)
     return replies.integer(len(found))
 
 
