@@ -17,6 +17,6 @@ def rows(columns: int) -> list[list[str]]:
     return [row for row in cells if len(row) == columns and row[0] != "message" and not row[0].startswith("-")]
 
 
-_RULE = re.compile(r"^- \*\*([A-Z]+-\w+)\.\*\* (.+)\n  - Source: (.+)\. Python: (.+?)\.(?: Rust: (.+)\.)?$", re.M)
+_RULE = re.compile(r"^- \*\*([A-Z]+-\w+)\.\*\* (.+) \((?:([^()]+): )?(`[\w.]+`)(?:; (`[^()]+`))?\)$", re.M)
 RULES = [list(rule.groups("-")) for rule in _RULE.finditer(PAGE)]
-"""Id, rule, source, Python function, and Rust functions or a dash."""
+"""Id, rule, source or a dash, Python function, and Rust functions or a dash."""
