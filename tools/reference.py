@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import inspect
 import re
-import textwrap
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -23,10 +22,12 @@ from quorate.exit_codes import ExitCode
 FOLDER: Final = Path(__file__).resolve().parents[1] / "docs" / "reference"
 SHARED_BY: Final = 3
 """An option that this many commands have alike is described once."""
+_PUBLIC: Final = re.compile(r"^Exit codes|--json|JSON|\{\w+\}|[A-Z]+_[A-Z]+")
+"""Finds the paragraphs of a help text that programs rely on: exit codes, JSON, placeholders and variables."""
 
 _COMMANDS: Final = """# Commands
 
-Every command, with what `quorate COMMAND --help` says of it. Many take `--json`, for programs.
+Every command, with its arguments, examples, exit codes and options. `quorate COMMAND --help` adds a longer explanation.
 
 | exit code | |
 |---|---|
@@ -113,13 +114,13 @@ def _entry(context: click.Context, shared: dict[str, str]) -> Iterator[str]:
     arguments = [piece for piece in command.collect_usage_pieces(context) if piece != "[OPTIONS]"]
     if arguments and not isinstance(command, click.Group):
         yield f"Arguments: `{' '.join(arguments)}`\n"
-    for paragraph in inspect.cleandoc(command.help or "").partition("\f")[0].split("\n\n"):
-        if example := re.fullmatch(r"(?:\x08\n)?Examples?: +(.*)", paragraph.strip(), re.DOTALL):
-            if not isinstance(command, click.Group):  # its commands have their own
-                yield "".join(f"    {line.strip()}\n" for line in example[1].splitlines())
-        elif paragraph.startswith("\b"):
-            yield textwrap.indent(re.sub(r"(?m)^ {4,}", "  ", paragraph.lstrip("\b\n")), "    ") + "\n"
-        else:
+    paragraphs = inspect.cleandoc(command.help or "").partition("\f")[0].split("\n\n")
+    for index, paragraph in enumerate(paragraphs):
+        if paragraph.startswith(("\b", "Example")):
+            if not isinstance(command, click.Group):  # its commands have their own examples
+                lines = re.sub(r"^(\x08\n)?(Examples?: +)?", "", paragraph).splitlines()
+                yield "".join(f"    {line.strip()}\n" for line in lines)
+        elif index == 0 or _PUBLIC.search(paragraph):
             yield _escaped(" ".join(paragraph.split())) + "\n"
     options = _options(context)
     lines = [_item(flag, text) for flag, text in options if shared.get(flag) != text]
