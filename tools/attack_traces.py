@@ -27,7 +27,7 @@ from quorate.lab.page.lies import LEADS
 from quorate.lab.page.occasions import occasion_of
 from quorate.lab.sim.nodes import Link, ReplicaNode
 from quorate.lab.sim.plan import ClientPlan, Plan, TraitorPlan
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.world import World
 from quorate.messages.protocol import Reply
 from quorate.messages.report import Report

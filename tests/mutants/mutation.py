@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from mutants.matching import replace
 from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.checkers import Verdict
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 
 EVENTS_MAX = 400_000
 """More events than any of these worlds has without a mutant. The simulator's own limit would take each much longer."""

@@ -9,7 +9,7 @@ from mutants.catalogue import MUTANTS
 from mutants.mutation import Mutant, mutated
 from mutants.page import PAGE, page, rules_of_functions
 from mutants.table import read_table, what_is_wrong
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.world import World
 from support.samples import long_except
 

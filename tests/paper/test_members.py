@@ -19,7 +19,7 @@ from quorate.folders.folder import ReplicaFolder, ReplicaSettings, render_config
 from quorate.folders.member_folders import enter
 from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.plan import MemberChange
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.messages.access import Accepted, Refused
 from quorate.messages.members import Transition, decode_members, encode_members
 from quorate.messages.protocol import Checkpoint, Commit, NewConfiguration, Reply, Request

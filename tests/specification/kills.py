@@ -17,7 +17,7 @@ from mutants.catalogue import MUTANTS
 from mutants.mutation import Mutant, mutated
 from mutants.page import rules_of_functions, weakened_row
 from quorate.lab.sim.plan import Plan
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from specification.conformance import Verdict, check
 from specification.seeds import positive
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from mutants.catalogue import MUTANTS
 from mutants.mutation import mutated
 from quorate.lab.sim.plan import TraitorPlan
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.world import World
 from specification import kills, seeds
 from specification.conformance import Verdict, check

@@ -20,7 +20,7 @@ from quorate.lab.adversary.registry import (
 )
 from quorate.lab.adversary.traitor import Conspiracy, Tools
 from quorate.lab.sim.plan import ClientPlan, Plan, TraitorPlan
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.world import World
 from support.samples import long_except
 

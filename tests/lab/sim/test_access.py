@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from quorate.core.access import AccessTable
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.plan import AccessChange, Plan, TraitorPlan
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.world import World
 from quorate.messages.access import Grant
 from quorate.messages.reads import ReadReply

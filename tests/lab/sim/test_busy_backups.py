@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from quorate import native
 from quorate.lab.sim.plan import TraitorPlan
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.world import World
 from support.samples import long_except
 

@@ -8,7 +8,7 @@ from quorate.core.quorum import quorums_of
 from quorate.lab.sim.changes import within_bounds
 from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.plan import ClientPlan, MemberChange, NetworkPlan, TraitorPlan
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from support.plans import in_papers_form
 
 

@@ -14,7 +14,8 @@ from quorate.cli.main import cli
 from quorate.config import Settings
 from quorate.lab.sim.explore import Campaign
 from quorate.lab.sim.plan import ClientPlan, NetworkPlan, Plan, TraitorPlan, encode_plan
-from quorate.lab.sim.profiles import PROFILES, draw_plan
+from quorate.lab.sim.profiles import PROFILES
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.trace import PAPER_NAMES
 from quorate.messages.protocol import Message
 from support.samples import short_and_long

@@ -10,7 +10,8 @@ import pytest
 
 from quorate.lab.sim.explore import Campaign, run_seed
 from quorate.lab.sim.plan import decode_plan, encode_plan
-from quorate.lab.sim.profiles import PROFILES, draw_plan
+from quorate.lab.sim.profiles import PROFILES
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.world import World
 from support.samples import short_and_long
 

@@ -7,7 +7,7 @@ import pytest
 from quorate.core.ports import Context
 from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.checkers import Attempt, Judge
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.messages.protocol import Checkpoint, Commit, Message, Prepare, PrePrepare, ViewChange
 from quorate.messages.records import (
     BatchRecord,

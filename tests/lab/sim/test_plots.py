@@ -10,7 +10,8 @@ from quorate.config import Settings
 from quorate.lab.sim.explore import Campaign
 from quorate.lab.sim.network import two_way_cut
 from quorate.lab.sim.plan import ClientPlan, Crash, Cut, Death, Fault, Loss, NetworkPlan, Plan, TraitorPlan
-from quorate.lab.sim.profiles import PROFILES, draw_plan
+from quorate.lab.sim.profiles import PROFILES
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.world import Outcome, World
 from specification.conformance import checked_seed
 from support.core.compiled import needs_native

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from quorate.lab.sim.disk import Contents, Disk
 from quorate.lab.sim.plan import Crash
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.world import World
 
 

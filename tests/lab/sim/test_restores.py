@@ -11,7 +11,7 @@ from quorate.contract.tracking import Tracker
 from quorate.lab.sim.backups import Backups
 from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.plan import MemberChange
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.register import ABSENT, RegisterService, apply_operation, key_of
 from quorate.lab.sim.world import World
 from quorate.runtime.service_exits import WithoutExits

@@ -13,7 +13,8 @@ from quorate.core.replica import Replica
 from quorate.lab.sim.explore import Campaign, run_seed
 from quorate.lab.sim.liveness import check_states
 from quorate.lab.sim.plan import BitRot, Crash, Fault, MemoryRot, Plan, RotKind
-from quorate.lab.sim.profiles import PROFILES, draw_plan
+from quorate.lab.sim.profiles import PROFILES
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.register import RegisterService
 from quorate.lab.sim.rot import KINDS, damage
 from quorate.lab.sim.world import World

@@ -14,7 +14,8 @@ from quorate.config import Settings
 from quorate.lab.campaign.selection import Selection
 from quorate.lab.sim.explore import Campaign, run_seed
 from quorate.lab.sim.plan import troubles_of
-from quorate.lab.sim.profiles import MIXED, PROFILES, draw_plan
+from quorate.lab.sim.profiles import MIXED, PROFILES
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.rules import RulesName
 from specification.conformance import STEPS, Checked, Verdict, checked_seed
 from support.needs import needs_native

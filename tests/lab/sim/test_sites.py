@@ -19,7 +19,7 @@ from quorate.core.pings import is_ping_or_pong
 from quorate.lab.adversary.drawer import Delaying
 from quorate.lab.adversary.registry import STRATEGIES
 from quorate.lab.sim.plan import ClientPlan, Crash, LinePlan, NetworkPlan, Plan, TraitorPlan
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.world import World
 from quorate.lab.sites import SHAPES, Line, Path, draw_lines, line_of
 from quorate.messages.protocol import FetchBatches, PrePrepare

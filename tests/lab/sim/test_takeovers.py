@@ -8,7 +8,8 @@ from msgspec.structs import replace
 
 from quorate.core.replica import Replica
 from quorate.lab.sim.plan import Cut, Plan, Takeover
-from quorate.lab.sim.profiles import PROFILES, draw_plan
+from quorate.lab.sim.profiles import PROFILES
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.shrink import smaller_plans
 from quorate.lab.sim.world import Outcome, World
 from support.plans import PLAN

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from quorate.config import Settings
 from quorate.lab.sim.changing_world import ChangingWorld
 from quorate.lab.sim.plan import ClientPlan, NetworkPlan
-from quorate.lab.sim.profiles import draw_plan
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import Commit, Prepare, PrePrepare
 

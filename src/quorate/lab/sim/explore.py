@@ -17,7 +17,8 @@ from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.checkers import Verdict
 from quorate.lab.sim.cores import spread
 from quorate.lab.sim.plan import Plan, liars_of, troubles_of
-from quorate.lab.sim.profiles import MIXED, PROFILES, draw_plan
+from quorate.lab.sim.profiles import MIXED, PROFILES
+from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.rules import RulesName, check_rules
 from quorate.lab.sim.sample_operations import sampler_of
 from quorate.lab.sim.sums import Sums
