@@ -38,7 +38,7 @@ def test_messages_are_lost_by_their_kind_until_the_loss_ends() -> None:
     world = world_with(Loss(0, SECOND // 2, ("COMMIT", "DECIDED"), EVERY_LINK))
     world.start()
     for fault in world.plan.faults:
-        world._schedule_fault(fault)
+        world.faults.schedule(fault)
     world.advance(SECOND // 2 - 1)
     assert (world.judge.last_executed, world.judge.highest_view) > (0, 0)
     assert not world.judge.history, "nothing commits without COMMITs"

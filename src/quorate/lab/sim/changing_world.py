@@ -37,6 +37,7 @@ from quorate.lab.sim.changing_judge import ChangingJudge
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.cluster import key_pair
 from quorate.lab.sim.disk import Disk
+from quorate.lab.sim.faults import restart
 from quorate.lab.sim.handshakes import dial
 from quorate.lab.sim.liveness import Pending
 from quorate.lab.sim.network import Network
@@ -215,11 +216,11 @@ class ChangingWorld(World):
             node.succeed(self._start(node, (), False, self.honest[address]))
 
     def _dies_at_border(self, node: ReplicaNode) -> bool:
-        dies = node.is_correct and not self._is_healed and self._draws.random() < DEATH_SHARE
+        dies = node.is_correct and not self.faults.is_healed and self._draws.random() < DEATH_SHARE
         if dies:
             self.count("death at the border")
             node.crash()
-            self.schedule(self.now + self._draws.choice((1, 5_000, 300_000)), partial(self._restart, node))
+            self.schedule(self.now + self._draws.choice((1, 5_000, 300_000)), partial(restart, node))
         return dies
 
     def _leave(self, node: ReplicaNode) -> None:
@@ -398,7 +399,7 @@ class ChangingWorld(World):
         self.schedule(self.now + ASK_AGAIN_EVERY // 4, partial(self._ask, wish, asked))
 
     def _pause_primary_at_border(self) -> None:
-        for node in self.replicas if not self._is_healed else ():
+        for node in self.replicas if not self.faults.is_healed else ():
             core = self.honest[node.address].core if node.behaviour is not None and node.is_correct else None
             if core is not None and core.is_primary and core.log.border and self._draws.random() < 0.5:
                 self.count("pause at the border")

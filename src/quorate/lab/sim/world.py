@@ -34,27 +34,15 @@ from quorate.lab.sim.cluster import cluster_of
 from quorate.lab.sim.defective_services import RaisingService
 from quorate.lab.sim.disk import Disk
 from quorate.lab.sim.emergencies import schedule_emergencies
+from quorate.lab.sim.faults import FaultInjector, restart
 from quorate.lab.sim.liveness import Pending, check_states, is_rot_hidden, look_for_end
 from quorate.lab.sim.losses import Losses
 from quorate.lab.sim.network import Network
 from quorate.lab.sim.nodes import Behaviour, Link, Machine, ReplicaNode
 from quorate.lab.sim.plan import (
-    BitRot,
-    ClientDeath,
     ClientPlan,
-    ClockJump,
     ClockPlan,
-    Crash,
-    Cut,
-    Death,
-    Fault,
-    FullDisk,
-    Loss,
-    MemoryRot,
-    Pause,
     Plan,
-    ShortOfCpu,
-    SlowDisk,
     Turned,
 )
 from quorate.lab.sim.register import RegisterService
@@ -118,9 +106,6 @@ class Outcome(NamedTuple):
     """Counts of notable events, such as disk faults."""
 
 
-Lasting = Cut | Loss | Crash | Pause | ClientDeath | SlowDisk | FullDisk | BitRot
-"""Faults with a duration."""
-
 Event = tuple[int, int, Callable[[], None] | None, int, int, bytes]
 """A heap entry: (time, serial, callback, sender, receiver, frame). Without a callback it is a delivery."""
 
@@ -147,7 +132,6 @@ class World:
         self._peers = [[at for at in range(plan.replicas) if at != own] for own in range(plan.replicas)]
         self._heap: list[Event] = []
         self._serial = 0
-        self._is_healed = False
         self._end: Pending | None = Pending(())
         self._fingerprint = blake2b(digest_size=16)
         self.happened: Counter[str] = Counter()
@@ -163,6 +147,7 @@ class World:
         self.network = Network(plan.network, plan.replicas + len(plan.clients), self._random)
         self._stuck_calls = StuckCalls(self)
         self._losses = Losses()
+        self.faults = FaultInjector(self, self._losses, self._random)
         self.replicas = [self._replica_node(replica) for replica in range(plan.replicas)]
         self.clients = [self._client_node(at) for at in range(len(plan.clients))]
         self._adversary = MovingAdversary(self, plan.takeovers, self.replicas, self.judge, self._conspiracy)
@@ -270,7 +255,7 @@ class World:
         """Start all processes, and schedule the plan's events."""
         self.start()
         for fault in self.plan.faults:
-            self._schedule_fault(fault)
+            self.faults.schedule(fault)
         AccessChanges(self, self.plan, self._cluster, self.replicas).ask()
         schedule_emergencies(self, self._cluster, self.judge)
         self._adversary.start()
@@ -323,14 +308,14 @@ class World:
 
     def _heal(self) -> None:
         """End all faults except the traitors, and restart every replica that can run."""
-        self._is_healed = True
+        self.faults.is_healed = True
         self._adversary.rest()
         self.tell(None, "everything heals")
         self.network.heal()
         self._losses.faults.clear()
         for node in self.replicas:
-            self._restart(node)
-            node.disk.longest_sync = self._longest_sync(node.address)
+            restart(node)
+            node.disk.longest_sync = self.longest_sync(node.address)
             node.free_disk()
         for client in self.clients:
             client.start()
@@ -392,12 +377,13 @@ class World:
             self._new_service,
             plan.clocks[replica] if replica < len(plan.clocks) else ClockPlan(),
             plan.turns[replica] if replica < len(plan.turns) else 0,
-            Disk(Random(f"{plan.seed} disk {replica}"), self._longest_sync(replica)),
+            Disk(Random(f"{plan.seed} disk {replica}"), self.longest_sync(replica)),
         )
         known = CachingAuthenticator(self._cluster.authenticator(replica), self._known_frames)
         return ReplicaNode(self, self.judge, known, self._behave, machine, replica not in self._liars)
 
-    def _longest_sync(self, replica: int) -> int:
+    def longest_sync(self, replica: int) -> int:
+        """Return the longest time that a replica's disk takes to sync while it has no fault."""
         return self.plan.syncs[replica] if replica < len(self.plan.syncs) else 0
 
     def _behave(self, node: ReplicaNode, records: Iterable[Record], lost_votes: bool) -> Behaviour:
@@ -457,80 +443,7 @@ class World:
     def _liar(self, strategies: tuple[str, ...], authenticator: ClientAuthenticator) -> Liar:
         return make_liar(strategies, authenticator, self._cluster.configuration, self._random, self._conspiracy)
 
-    # Faults
-
-    def _schedule_fault(self, fault: Fault) -> None:
-        match fault:
-            case Cut():
-                self._between(fault, lambda: self.network.cut(fault.links), lambda: self.network.mend(fault.links))
-            case Loss():
-                losses = self._losses.faults
-                self._between(fault, lambda: losses.append(fault), lambda: losses.remove(fault))
-            case Death():
-                self.schedule(fault.at, lambda: self._bury(self.replicas[fault.replica]))
-            case Crash():
-                node = self.replicas[fault.replica]
-                self._between(fault, lambda: self._crash(node, fault), lambda: self._restart(node))
-            case Pause():
-                node = self.replicas[fault.replica]
-                self._between(fault, lambda: node.pause(fault.until), lambda: None)
-            case ShortOfCpu():
-                self.schedule(fault.at, lambda: self._starve(fault))
-            case SlowDisk():
-                node = self.replicas[fault.replica]
-                self._between(fault, lambda: self._slow_down(node, fault.longest), lambda: self._slow_down(node))
-            case FullDisk():
-                node = self.replicas[fault.replica]
-                self._between(fault, lambda: self._fill(node), node.free_disk)
-            case BitRot():
-                node = self.replicas[fault.replica]
-                self._between(fault, lambda: self._rot(node, fault.place), lambda: self._restart(node))
-            case ClientDeath():
-                client = self.clients[fault.client]
-                self._between(fault, client.die, client.start)
-            case Turned():
-                self.schedule(fault.at, lambda: self._turn(fault))
-            case ClockJump():
-                self.schedule(fault.at, lambda: self.replicas[fault.replica].clock.jump(fault.by))
-            case MemoryRot():
-                self.schedule(fault.at, lambda: self._rot_memory(self.replicas[fault.replica], fault))
-
-    def _between(self, fault: Lasting, begin: Callable[[], None], end: Callable[[], None]) -> None:
-        """Schedule the start and end of a fault. Neither runs after the fault phase has ended."""
-
-        def guarded(action: Callable[[], None], verb: str) -> Callable[[], None]:
-            def act() -> None:
-                if not self._is_healed:
-                    self.tell(None, f"{type(fault).__name__} {verb}: {fault}")
-                    action()
-
-            return act
-
-        self.schedule(fault.at, guarded(begin, "begins"))
-        self.schedule(fault.until, guarded(end, "ends"))
-
-    def _crash(self, node: ReplicaNode, fault: Crash) -> None:
-        if node.behaviour is None:
-            return
-        if fault.loses_votes:
-            node.crash()
-            node.lose_votes()
-            return
-        node.crash_kept = fault.kept
-        if fault.while_writing:
-            node.dies_writing = True
-        elif fault.effects is None:
-            node.crash(fault.kept)
-        else:
-            node.crash_after = fault.effects
-
-    def _bury(self, node: ReplicaNode) -> None:
-        """Crash a replica permanently, provided that it is one of the f faulty ones."""
-        if not node.is_correct:
-            node.crash()
-            node.has_failed = True
-
-    def _turn(self, fault: Turned) -> None:
+    def turn(self, fault: Turned) -> None:
         """Turn a node Byzantine. Its behaviour is no longer checked."""
         if fault.node >= self.plan.replicas:
             self._turn_client(fault.node - self.plan.replicas, fault.strategies)
@@ -553,35 +466,3 @@ class World:
         client, plan = self.clients[at], replace(self.plan.clients[at], strategies=strategies)
         self.judge.distrust_client(client.public_key)
         client.lie(self._liar(strategies, client.authenticator), self._source(at, plan))
-
-    def _rot(self, node: ReplicaNode, place: float) -> None:
-        if node.behaviour is not None:
-            node.crash()
-        nodes = dict(node.disk.store.values)
-        node.disk.rot(place)
-        if node.disk.store.values != nodes:
-            self.count("store rot")
-            self.judge.distrust(node.address)  # so that it may report its own damage; its results are judged as before
-
-    def _rot_memory(self, node: ReplicaNode, fault: MemoryRot) -> None:
-        if node.behaviour is not None and node.is_correct and node.service.rot(fault.kind, fault.place):
-            self.count("memory rot")
-            node.disk.results = None  # results are now wrong, so an alarm is justified
-            self.tell(node.address, f"its memory rots: {fault}")
-
-    def _slow_down(self, node: ReplicaNode, longest: int = 0) -> None:
-        node.disk.longest_sync = max(longest, self._longest_sync(node.address))
-
-    def _starve(self, fault: ShortOfCpu) -> None:
-        def wait() -> int:
-            return 0 if self._is_healed or self.now >= fault.until else self._random.randint(0, fault.longest)
-
-        self.replicas[fault.replica].cpu_wait = wait
-
-    def _fill(self, node: ReplicaNode) -> None:
-        node.disk.is_full = True
-
-    def _restart(self, node: ReplicaNode) -> None:
-        node.stay_alive()
-        if node.behaviour is None and not node.has_failed:
-            node.start()
