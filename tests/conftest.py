@@ -20,7 +20,8 @@ from hypothesis import settings
 import quorate
 from quorate import native
 from quorate.config import Settings
-from quorate.folders.folder import ClusterFolder, create_cluster
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import ClusterFolder
 from quorate.objects.determinism import agreed_values, interception
 from support.deadlines import scaled
 

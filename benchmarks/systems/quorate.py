@@ -20,14 +20,8 @@ from benchmarks.processes import LOOPBACK, Processes, free_ports, is_listening, 
 from benchmarks.systems.system import System, in_one_view
 from quorate.client.aio import connect
 from quorate.config import ClientEntry, new_settings
-from quorate.folders.folder import (
-    CLUSTER_FILE,
-    ClusterFolder,
-    create_client,
-    create_cluster,
-    load_client,
-    render_configuration,
-)
+from quorate.folders.creation import create_client, create_cluster
+from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, load_client, render_configuration
 from quorate.lab.attack.members import make_laboratory
 from quorate.monitor.health import assess
 from quorate.monitor.survey import ask_all

@@ -9,7 +9,7 @@ from quorate.admin.members import change_members
 from quorate.admin.watching import Options
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 
 
 @pytest.mark.parametrize("leaving", ["12", [2]])

@@ -11,7 +11,7 @@ from quorate.admin import supervisor
 from quorate.admin.standing import ClusterStatus
 from quorate.admin.ui import UI
 from quorate.config import Settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.monitor.answers import NoAnswer
 from support.answers import answers_of, parsed
 

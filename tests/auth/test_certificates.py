@@ -13,7 +13,7 @@ from quorate.auth.certificates import AUTHORITY_FILE, Authority, open_authority,
 from quorate.auth.keys import KeyPair
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 
 SEED = b"\x07" * 32
 

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from quorate.cli.main import cli
 from quorate.config import Settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import free_ports
 
 

@@ -15,7 +15,8 @@ from click.testing import CliRunner, Result
 from quorate.cli.gateway import other_users
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
-from quorate.folders.folder import ClusterFolder, create_client, create_cluster
+from quorate.folders.creation import create_client, create_cluster
+from quorate.folders.folder import ClusterFolder
 from quorate.gateways.passwords import check_exposure, read_password
 from quorate.redis.gateway import User
 from quorate.redis.gateway.serving import follow_passwords, limits_of

@@ -24,7 +24,8 @@ from quorate.auth.keyfile import PASSPHRASE_FILE_VARIABLE, PASSPHRASE_VARIABLE, 
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import ClusterFolder, create_client, create_cluster, load_client
+from quorate.folders.creation import create_client, create_cluster
+from quorate.folders.folder import ClusterFolder, load_client
 from quorate.gateways.passwords import password_path, read_password
 from quorate.monitor.survey import days_until
 from quorate.net.tls import credentials_of

@@ -12,7 +12,8 @@ from quorate.admin.newcomers import retire
 from quorate.cli.main import cli
 from quorate.client.changes import named_replicas
 from quorate.config import Settings
-from quorate.folders.folder import ClusterFolder, create_cluster
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import ClusterFolder
 from quorate.runtime.disk.attempts import Executing, note_operation
 from quorate.runtime.disk.skipped import Batch, read_skipped
 from quorate.runtime.lifetime import hold_folder

@@ -15,14 +15,8 @@ from msgspec.structs import replace
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.keys import KeyPair
 from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
-from quorate.folders.folder import (
-    CLUSTER_FILE,
-    ClusterFolder,
-    create_cluster,
-    load_client,
-    load_replica,
-    render_configuration,
-)
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, load_client, load_replica, render_configuration
 from quorate.messages.protocol import Inspect, Inspection, Outcome, Reply, Request
 from quorate.messages.reads import Answer, Await, Read, ReadReply
 from quorate.net.links import Identity, Link, Listener, listen

@@ -4,7 +4,7 @@ import pytest
 
 from quorate.backup.stored import filling
 from quorate.config import Settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.store.layout import is_leaf
 from support.files.machine import Machine
 

@@ -11,9 +11,9 @@ import pytest
 
 from quorate.config import SETTING_COMMENTS, ClientEntry, Settings
 from quorate.errors import ConfigurationError
+from quorate.folders.creation import create_cluster
 from quorate.folders.folder import (
     ClusterFolder,
-    create_cluster,
     load_client,
     load_cluster,
     load_replica,

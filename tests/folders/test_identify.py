@@ -6,7 +6,8 @@ import pytest
 
 from quorate.client.changes import DesiredChange, named_replicas, next_step, preview
 from quorate.config import Settings
-from quorate.folders.folder import KEY_FILE, FolderIdentity, create_cluster, identify
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import KEY_FILE, FolderIdentity, identify
 from quorate.folders.member_folders import destroy_key, mark_left, save_configuration
 
 

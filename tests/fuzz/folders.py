@@ -11,7 +11,8 @@ from pathlib import Path
 from fuzz.source import Source
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import CLUSTER_FILE, KEY_FILE, REPLICA_FILE, create_cluster, load_client, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import CLUSTER_FILE, KEY_FILE, REPLICA_FILE, load_client, load_replica
 
 VALUES = [b"0", b"-1", b'""', b'"x"', b"true", b"1.5", b"[]", b"{}", b"9" * 30, b"nan", b"1979-05-27", b"'''\n'''", b""]
 

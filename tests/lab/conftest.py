@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 
 from quorate.config import Settings
-from quorate.folders.folder import ClusterFolder, create_cluster
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import ClusterFolder
 from quorate.lab.attack.members import make_laboratory
 from quorate.lab.sim.register import REGISTER_SERVICE
 from quorate.local.addresses import LOOPBACK, free_ports

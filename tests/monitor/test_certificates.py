@@ -15,7 +15,8 @@ from quorate.auth.certificates import CERTIFICATE_FILE, Authority
 from quorate.cli.common.gateway_tls import GatewayCertificate
 from quorate.client.inspection import NoReport
 from quorate.config import Settings
-from quorate.folders.folder import ClusterFolder, create_cluster
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import ClusterFolder
 from quorate.messages.report import Report, read_report
 from quorate.monitor.diagnosis import DAY
 from quorate.monitor.doctor import Evidence, Trial, examine

@@ -17,7 +17,8 @@ from quorate.cli.doctor import _write_bundle, exit_code
 from quorate.cli.main import cli
 from quorate.config import Settings
 from quorate.core.quorum import quorums_of
-from quorate.folders.folder import ClusterFolder, create_cluster, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import ClusterFolder, load_replica
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.messages.access import AccessRow, Grant
 from quorate.messages.codec import Envelope, encode, encode_envelope

@@ -13,7 +13,8 @@ from click.testing import CliRunner
 
 from quorate.cli.main import cli
 from quorate.config import Settings
-from quorate.folders.folder import ClusterFolder, create_cluster
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import ClusterFolder
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.monitor.pulse import BEAT_SECONDS, LIVE_SECONDS, Pulse
 from quorate.monitor.rolling import doubt, doubt_after, next_of

@@ -14,7 +14,7 @@ from quorate.cli import doctor, status
 from quorate.client.aio import connect
 from quorate.config import Settings
 from quorate.errors import ClusterUnreachable
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.messages.reasons import Code
 from quorate.messages.report import Report, read_report

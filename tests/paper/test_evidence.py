@@ -13,7 +13,8 @@ from quorate.client.audit import Audit
 from quorate.config import Settings
 from quorate.core.new_view import compute_new_view
 from quorate.core.quorum import quorums_of
-from quorate.folders.folder import create_cluster, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_replica
 from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.world import World
 from quorate.messages.codec import decode_envelope, encode_envelope

@@ -14,7 +14,8 @@ import pytest
 from quorate import native
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import Settings
-from quorate.folders.folder import ClusterFolder, create_cluster, load_client, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import ClusterFolder, load_client, load_replica
 from quorate.messages.batch_report import BatchReport, nonce_for_batch
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code

@@ -12,7 +12,8 @@ import pytest
 from quorate import native
 from quorate.config import Settings
 from quorate.core.effects import Broadcast, Persist
-from quorate.folders.folder import create_cluster, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_replica
 from quorate.messages.protocol import Prepare, PrePrepare
 from quorate.messages.records import CheckpointRecord, DecidedRecord
 from quorate.persistence.votes import FileJournal

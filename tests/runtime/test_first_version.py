@@ -12,7 +12,8 @@ from msgspec.structs import replace
 
 from quorate.admin.newcomers import make_newcomers
 from quorate.config import Settings
-from quorate.folders.folder import create_cluster, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_replica
 from quorate.objects.code.archive import version_of
 from quorate.objects.code.versions import stage
 from quorate.objects.engine.service import ObjectsService

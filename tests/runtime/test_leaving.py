@@ -6,7 +6,8 @@ from contextlib import AsyncExitStack, suppress
 import pytest
 
 from quorate.config import Settings
-from quorate.folders.folder import create_cluster, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_replica
 from quorate.folders.member_folders import enter
 from quorate.local.addresses import free_ports
 from quorate.net.links import Identity, listen

@@ -13,7 +13,8 @@ import pytest
 from quorate.config import Settings
 from quorate.core.execution import run
 from quorate.core.ports import Context, Service
-from quorate.folders.folder import create_cluster, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_replica
 from quorate.messages.protocol import Request
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.logged_service import LoggedService, SlowCalls

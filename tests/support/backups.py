@@ -20,7 +20,8 @@ from quorate.core.access import AccessTable
 from quorate.core.ports import Context, Service
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.core.vouchers import Target
-from quorate.folders.folder import ClusterFolder, create_cluster, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import ClusterFolder, load_replica
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import Checkpoint, Outcome, Request
 from quorate.messages.recoveries import Recovery, encode_recoveries

@@ -20,7 +20,7 @@ from click.testing import CliRunner
 
 from quorate.cli import status
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.services.registry import SHORT_NAMES
 from support.deadlines import scaled

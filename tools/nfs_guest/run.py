@@ -23,7 +23,7 @@ from statistics import median
 from typing import Final
 
 from benchmarks import andrew
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 
 HERE: Final = Path(__file__).resolve().parent

@@ -39,6 +39,7 @@ from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError
+from quorate.folders.creation import create_cluster
 from quorate.folders.folder import (
     CLIENT_FOLDER,
     CLUSTER_FILE,
@@ -46,7 +47,6 @@ from quorate.folders.folder import (
     REPLICA_FILE,
     ClusterFolder,
     ReplicaFolder,
-    create_cluster,
     load_client,
     load_cluster,
     load_configuration,

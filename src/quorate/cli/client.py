@@ -27,15 +27,8 @@ from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, pas
 from quorate.client.administration import Administration
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestTimeout
-from quorate.folders.folder import (
-    CLIENT_FILE,
-    CLUSTER_FILE,
-    KEY_FILE,
-    client_folder_of,
-    create_client,
-    load_client,
-    load_client_file,
-)
+from quorate.folders.creation import create_client
+from quorate.folders.folder import CLIENT_FILE, CLUSTER_FILE, KEY_FILE, client_folder_of, load_client, load_client_file
 from quorate.folders.member_folders import NO_KEY, prepare_client
 from quorate.host.own_command import own_name
 from quorate.messages.access import (

@@ -21,7 +21,8 @@ from quorate.cli.common.passphrase import choose_passphrase, passphrase_option
 from quorate.cli.common.terminal import Terminal
 from quorate.config import new_settings
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import ClusterFolder, create_cluster
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import ClusterFolder
 from quorate.folders.hosts import is_host
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.services.loading import load_service, service_named

@@ -40,11 +40,11 @@ from quorate.client.following import write_down
 from quorate.config import DEFAULT_DURABILITY, ClusterConfiguration, new_settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
+from quorate.folders.creation import create_cluster
 from quorate.folders.folder import (
     CLIENT_FOLDER,
     CLUSTER_FILE,
     ClusterFolder,
-    create_cluster,
     load_cluster,
     load_configuration,
     load_replica,

@@ -12,7 +12,7 @@ import pytest
 
 from end_to_end.calling import Caller, await_progress
 from quorate.config import Settings, new_settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
 

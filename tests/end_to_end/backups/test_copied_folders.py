@@ -11,7 +11,7 @@ import pytest
 
 import quorate
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import free_ports
 from quorate.runtime.disk.old_copy import OLD_COPY_FILE
 from support.crashes import kill, start

@@ -13,7 +13,7 @@ import pytest
 import quorate
 from quorate.client import awaits
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.services.registry import SHORT_NAMES
 from support.clusters import RunningCluster

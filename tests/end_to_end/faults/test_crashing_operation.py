@@ -16,7 +16,8 @@ import pytest
 from quorate.client.sync import connect_sync
 from quorate.config import new_settings
 from quorate.errors import QuorateError
-from quorate.folders.folder import ClusterFolder, create_cluster
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import ClusterFolder
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.runtime.disk.attempts import DEATHS_MAX
 

@@ -13,7 +13,8 @@ import pytest
 from end_to_end.calling import Caller, assert_linearizable, await_progress
 from quorate.client.sync import connect_sync
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_replica
 from quorate.local.addresses import free_ports
 from quorate.messages.records import CheckpointRecord, StableRecord
 from quorate.persistence import log_file

@@ -16,7 +16,7 @@ import pytest
 import quorate
 from quorate.files.client import Files
 from quorate.files.protocol import operations as op
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.parent import environment_of_child
 from quorate.redis.engine import Pipeline, encode_operation

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 import pytest
 
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from support.clusters import eventually
 from support.deadlines import scaled
 from support.needs import AS_ROOT, need_program, unavailable

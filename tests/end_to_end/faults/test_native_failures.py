@@ -10,7 +10,7 @@ import pytest
 
 from quorate.client.sync import connect_sync
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.needs import needs_native
 

@@ -11,7 +11,8 @@ import pytest
 from end_to_end.faults import rotting
 from quorate import connect_sync
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_replica
 from quorate.local.addresses import free_ports
 from quorate.redis.engine.operation import Pipeline, encode_operation
 from quorate.runtime.disk.durability import storage_of

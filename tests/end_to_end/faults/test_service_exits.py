@@ -10,7 +10,7 @@ import pytest
 import quorate
 from quorate.config import new_settings
 from quorate.errors import RequestFailed
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import free_ports
 
 pytestmark = pytest.mark.processes

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import redis
 
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import free_ports
 from quorate.services.registry import DEFAULT_SERVICE
 from support.needs import needs_native

@@ -18,7 +18,8 @@ from msgspec.structs import replace
 
 import quorate
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster, load_cluster
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_cluster
 from quorate.local.addresses import free_ports, hold
 from quorate.objects.code.archive import version_of
 from quorate.redis.tools import redis_operation

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 import quorate
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import free_ports
 
 pytestmark = [pytest.mark.processes, pytest.mark.real_starts]

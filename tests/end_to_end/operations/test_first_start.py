@@ -11,7 +11,7 @@ import pytest
 
 from quorate.client.sync import connect_sync
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import free_ports
 from quorate.runtime.health.monitor import LOOK_SECONDS
 

@@ -12,7 +12,8 @@ import pytest
 import redis
 
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster, load_cluster
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.clusters import create_for_up
 from support.samples import long_except

@@ -11,7 +11,7 @@ import sys
 import pytest
 
 from quorate.cli.common.native_notice import TOLD, install_command
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import free_ports
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]

@@ -13,7 +13,8 @@ import pytest
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster, load_client
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_client
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.messages.codec import Envelope, decode_envelope, encode_envelope
 from quorate.messages.protocol import Request

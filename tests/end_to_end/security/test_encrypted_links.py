@@ -7,7 +7,7 @@ from contextlib import ExitStack
 import pytest
 
 import quorate
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.redis.tools import redis_operation
 from support.net.interception import EDITS, intercepting

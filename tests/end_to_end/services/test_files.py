@@ -13,7 +13,7 @@ from quorate.config import new_settings
 from quorate.files.client import AsyncFiles, Files, result_of
 from quorate.files.protocol.calls import Call, encode_call, is_refusal
 from quorate.files.protocol.operations import FOUND, ROOT, Create, Lookup, Read, ReadBlocks, ReadDirectory, Write
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import free_ports
 from support.crashes import kill
 from support.deadlines import scaled

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from quorate.cli.gateway import gateway
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.clusters import run_quorate
 from support.needs import need_root

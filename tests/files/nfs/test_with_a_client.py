@@ -15,7 +15,7 @@ import nfs_rs
 import pytest
 
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from support.clusters import Helpers, RunningCluster, eventually, run_quorate
 from support.deadlines import scaled

@@ -9,7 +9,8 @@ from random import Random
 import pytest
 
 from quorate.config import Settings
-from quorate.folders.folder import create_cluster, load_client
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_client
 from quorate.lab.relay import Relay
 from quorate.lab.sites import SHAPES, draw_lines, line_of
 

@@ -17,7 +17,7 @@ import pytest
 from playwright.sync_api import expect
 
 from quorate.config import Settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.lab.attack.callers import now
 from quorate.lab.attack.control import Watch, ask, tell
 from quorate.lab.attack.members import make_laboratory

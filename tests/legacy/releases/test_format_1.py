@@ -10,7 +10,7 @@ import pytest
 
 from legacy.releases import format_1
 from quorate.config import new_settings
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.local.addresses import free_ports
 from support.old_formats import move_to_free_ports, quorate
 

@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.config import SETTING_CLASSES, Settings
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder, create_cluster, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder, load_replica
 from quorate.persistence.conditions import CONDITIONS_FILE
 from quorate.persistence.votes import FileJournal
 from quorate.runtime.disk.changed_settings import MAY_GROW

@@ -10,14 +10,8 @@ import pytest
 
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import (
-    CLUSTER_FILE,
-    ClusterFolder,
-    ReplicaFolder,
-    create_cluster,
-    load_replica,
-    renew_incarnation,
-)
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, ReplicaFolder, load_replica, renew_incarnation
 from quorate.host import system
 from quorate.messages.records import (
     CheckpointRecord,

@@ -10,7 +10,8 @@ from types import SimpleNamespace
 import pytest
 
 from quorate.config import Settings
-from quorate.folders.folder import create_cluster, load_replica
+from quorate.folders.creation import create_cluster
+from quorate.folders.folder import load_replica
 from quorate.persistence import state
 from quorate.runtime.disk.durability import find, owner_of, storage_of
 from quorate.runtime.disk.file_watch import FileWatch

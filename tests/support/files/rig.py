@@ -10,7 +10,7 @@ from pathlib import Path
 
 from quorate.errors import ConfigurationError
 from quorate.files.fuse import device
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.lab.attack.control import Lie, ask, tell
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.parent import environment_of_child

@@ -26,7 +26,7 @@ from quorate.cli.laboratory.verdicts import print_catalogue, print_matrix, print
 from quorate.config import Settings
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.exit_codes import ExitCode
-from quorate.folders.folder import create_cluster
+from quorate.folders.creation import create_cluster
 from quorate.host.own_command import own_command
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.catalogue import ATTACKS, Attack, find_attack

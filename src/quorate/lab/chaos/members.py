@@ -9,7 +9,8 @@ from typing import Final
 import msgspec
 
 from quorate.config import ClientEntry, Settings, new_settings
-from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, create_client, create_cluster, render_configuration
+from quorate.folders.creation import create_client, create_cluster
+from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, render_configuration
 from quorate.lab.chaos.plan import SMALL_WORK_MS
 
 SETTINGS: Final = new_settings(
