@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import pytest
 from click.testing import CliRunner
 
-from quorate.backup import restore
+from quorate.backup import installation
 from quorate.backup.repair import repair_cluster
 from quorate.cli.main import cli
 from quorate.errors import ConfigurationError
@@ -74,13 +74,13 @@ def test_an_interrupted_repair_is_finished_by_the_printed_command(shop, monkeypa
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
-        patch.setattr(restore, "forget_start", interrupt)
+        patch.setattr(installation, "forget_start", interrupt)
         with pytest.raises(KeyboardInterrupt):
             repair(shop)
     refusal = CliRunner().invoke(cli, [*command, str(shop.path)])
     remedy = shlex.split(re.search("`quorate (restore .* --adopt)`", refusal.output)[1])
     assert (refusal.exit_code, CliRunner().invoke(cli, remedy).exit_code) == (2, 0)
-    assert not (shop.path / restore.UNFINISHED_FILE).exists()
+    assert not (shop.path / installation.UNFINISHED_FILE).exists()
 
 
 @pytest.mark.parametrize("options", [(), ("--from", "0")])

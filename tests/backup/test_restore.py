@@ -10,8 +10,10 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
+from quorate.backup import installation
 from quorate.backup import restore as restoring
-from quorate.backup.restore import UNFINISHED_FILE, Restored, Restorer, Wanted
+from quorate.backup.installation import UNFINISHED_FILE
+from quorate.backup.restore import Restored, Restorer, Wanted
 from quorate.backup.revocations import note_revocations
 from quorate.backup.tail import of_kind
 from quorate.backup.verification import anchor_of, open_backup
@@ -220,9 +222,7 @@ def test_a_damaged_backup_changes_nothing(own: ClusterFolder, own_file: Path, tm
     assert not (tmp_path / "new").exists()
 
 
-@pytest.mark.parametrize(
-    ("step", "at"), [("write_storage", 3), ("read_back", 3), ("_list_clients", 1), ("sync_all", 1)]
-)
+@pytest.mark.parametrize(("step", "at"), [("write_storage", 3), ("read_back", 3), ("list_clients", 1), ("sync_all", 1)])
 def test_a_failure_leaves_no_new_folder(
     file: Path, made: Made, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: str, at: int
 ) -> None:
@@ -249,7 +249,7 @@ def test_a_change_over_that_was_cut_off_is_told_and_mended(
 ) -> None:
     """It ends after so many files were rewritten: what was there is still there, and doing it again mends it."""
     monkeypatch.setattr(folders, "replace_file", failing(folders.replace_file, survivors + 1))
-    monkeypatch.setattr(restoring, "forget_start", failing(restoring.forget_start, 1))
+    monkeypatch.setattr(installation, "forget_start", failing(installation.forget_start, 1))
     old = {path.name: contents(storage_of(load_replica(path))) for path in own.replicas()}
     with pytest.raises(ConfigurationError, match="No space left"):
         restore_into(own_file, own.path, own.path, may_replace=True)
@@ -410,7 +410,7 @@ def test_added_clients_are_listed_after_a_restore_in_place(
     file = tmp_path / "file"
     file.write_bytes(make_backup(own, tables=with_rows(tables_of(own.configuration), *rows)).data)
     if survivors is not None:
-        monkeypatch.setattr(restoring, "replace_file", failing(restoring.replace_file, survivors + 2))
+        monkeypatch.setattr(installation, "replace_file", failing(installation.replace_file, survivors + 2))
         with pytest.raises(ConfigurationError, match="not ended"):
             restore_into(file, own.path, own.path, may_replace=True)
         monkeypatch.undo()

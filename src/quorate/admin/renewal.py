@@ -25,7 +25,7 @@ from quorate.auth.certificates import (
 from quorate.auth.files import new_folder, write_new
 from quorate.auth.keyfile import is_encrypted, new_salt, read_seed, render_key
 from quorate.auth.keys import SEED_BYTES
-from quorate.backup.restore import write_clients
+from quorate.backup.installation import write_clients
 from quorate.backup.revocations import describe_admitted, note_revocations, revocations_known_to
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError

@@ -24,9 +24,10 @@ from quorate.backup.history.archive import Archive, Report
 from quorate.backup.history.parts import open_part
 from quorate.backup.history.playback import PastRestorer
 from quorate.backup.history.positions import Position, files_between, spans_at
+from quorate.backup.installation import read_back, write_storage
 from quorate.backup.offline import last_batch_of
 from quorate.backup.replay import State, discarded_output
-from quorate.backup.restore import Choices, Restorer, read_back, restored_until, write_storage
+from quorate.backup.restore import Choices, Restorer, restored_until
 from quorate.backup.rotation import files_in
 from quorate.backup.verification import Anchor, Summary, open_backup
 from quorate.config import Beginning, ClusterConfiguration, check_approvals

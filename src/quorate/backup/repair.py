@@ -16,11 +16,12 @@ from msgspec.structs import replace
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup.file import BackupReader, BackupWriter, describe
 from quorate.backup.gathering import nodes_of
+from quorate.backup.installation import UNFINISHED_FILE, sync_all
 from quorate.backup.latest_members import whole_log
 from quorate.backup.live import Result
 from quorate.backup.offline import back_up_folders
 from quorate.backup.replay import load_state
-from quorate.backup.restore import UNFINISHED_FILE, Choices, Restored, Restorer, sync_all
+from quorate.backup.restore import Choices, Restored, Restorer
 from quorate.backup.tail import batches_above
 from quorate.backup.verification import Anchor, anchor_of, open_backup
 from quorate.backup.witnesses import Log

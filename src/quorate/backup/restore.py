@@ -8,35 +8,40 @@ signatures and keys are valid, is dropped.
 
 from __future__ import annotations
 
-import gc
 import secrets
-import shlex
-import shutil
 import time
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, ExitStack, suppress
+from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path as FilePath
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from quorate import features
-from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.chain import follow
 from quorate.auth.files import is_free, new_folder
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes, stored, trust
+from quorate.backup.admission import approvals_left, let_in, list_clients, shut_out
 from quorate.backup.differences import Difference, checksums_in, disputed_batches, other_results
 from quorate.backup.file import BackupReader, canonical_tables
+from quorate.backup.installation import (
+    authenticator_of,
+    change_over,
+    delete_storage,
+    mend_unfinished,
+    read_back,
+    sync_all,
+    write_configuration,
+    write_storage,
+)
 from quorate.backup.replay import Executor, State, configuration_after
 from quorate.backup.revocations import note_revocations, revocations_known_to
 from quorate.backup.verification import Anchor, Summary, verify
-from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration, Settings
+from quorate.config import ClusterConfiguration, Settings
 from quorate.contract.hooks import hooks_of
-from quorate.core import approvals, members
-from quorate.core.access import AccessTable
+from quorate.core import approvals
 from quorate.core.quorum import quorums_of
-from quorate.core.replica import Replica
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.folders.creation import create_cluster
@@ -49,29 +54,20 @@ from quorate.folders.folder import (
     ReplicaFolder,
     load_client,
     load_cluster,
-    load_configuration,
     load_key,
     load_replica,
-    render_configuration,
-    renew_incarnation,
 )
-from quorate.host.folder_sync import sync_folder
 from quorate.host.writing import replace_file
-from quorate.messages.access import ACCESS_BYTES_MAX, CLIENTS_MAX, AccessRow, Grant, decode_rows, encode_access
+from quorate.messages.access import Grant, decode_rows
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import Checkpoint
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.tree import Path
 from quorate.objects.engine.service import ObjectsService
-from quorate.persistence.state import StateLog
-from quorate.persistence.votes import FileJournal
-from quorate.runtime.disk.durability import STORAGE_FOLDER, find, make_place, owner_of, storage_of
-from quorate.runtime.lifetime import MARKER_FILE, forget_start, hold_folder
-from quorate.runtime.memory import drop_state
+from quorate.runtime.disk.durability import STORAGE_FOLDER
+from quorate.runtime.lifetime import MARKER_FILE, hold_folder
 from quorate.services.loading import load_service
 
-UNFINISHED_FILE: Final = "restore.unfinished"
-"""Marker file that exists in a cluster's folder while its members switch to a restored state."""
 _FROZEN: Final = "\n# A private copy. Without this line its clock runs: keys expire, and timers fire.\nfrozen_at = {}\n"
 
 
@@ -185,7 +181,7 @@ class Restorer:
             service = self._anchor.configuration.service
             made = create_cluster(temporary, wanted.addresses, service, wanted.settings, wanted.passphrase)
             restored = self._begin(made, replace(made.configuration, restored=True), summary, state)
-            _write_configuration(restored.cluster)
+            write_configuration(restored.cluster)
             for path in (folder / REPLICA_FILE for folder in made.replicas() if wanted.is_frozen):
                 replace_file(path, path.read_text() + _FROZEN.format(state.tables.time), 0o644)
             if old is not None:
@@ -199,7 +195,7 @@ class Restorer:
 
         The current incarnation is not touched until the new one is written and verified.
         """
-        _mend_unfinished(directory)
+        mend_unfinished(directory)
         cluster = load_cluster(directory, self._passphrase_of)
         with ExitStack() as stack:
             for folder in (directory, *cluster.replicas()):
@@ -212,12 +208,12 @@ class Restorer:
                 restored = self._begin(cluster, configuration, summary, state)
                 has_new_authority = trust.believe_too(cluster, self._authorities())
             except BaseException as error:
-                _forget(cluster, configuration.incarnation)
+                delete_storage(cluster, configuration.incarnation)
                 if isinstance(error, OSError):
                     raise ConfigurationError(f"{directory} is as it was: {error.strerror or error}") from error
                 raise
             command = ["quorate", "restore", self.origin, str(directory), "--replace"]
-            _change_over(cluster, restored.cluster.configuration, command + ["--adopt"] * self._choices.adopts)
+            change_over(cluster, restored.cluster.configuration, command + ["--adopt"] * self._choices.adopts)
         return restored._replace(has_new_authority=has_new_authority)
 
     def _authorities(self) -> str:
@@ -271,11 +267,11 @@ class Restorer:
         revoked = set().union(*map(revocations_known_to, {folder, self._anchor.folder or folder}))
         # Clients take the features of the file's format for granted, so the state must not be older.
         tables = replace(state.tables, state_format=max(state.tables.state_format, configuration.state_format))
-        tables, administrator = _let_in(_shut_out(tables, revoked, number), client)
+        tables, administrator = let_in(shut_out(tables, revoked, number), client)
         note_revocations(folder, revoked)
         if tables.state_format >= features.APPROVALS:
             # A new administrator needs no approval: it has the keys of all replicas.
-            table = approvals.for_new_incarnation(tables.approvals, 1 if administrator else _approvals_left(tables))
+            table = approvals.for_new_incarnation(tables.approvals, 1 if administrator else approvals_left(tables))
             subject = f"administrator {administrator}; " * bool(administrator) + restored_until(state)
             log = approvals.with_restore(table, number, self._time, (client,), subject)
             tables = replace(tables, approvals=log)
@@ -288,7 +284,7 @@ class Restorer:
         interval = configuration.settings.checkpoint_interval
         number = max(1, -(-state.sequence_number // interval)) * interval
         tables, administrator = self._first_tables(state, configuration, cluster.client(), number)
-        clients, left_out = _list_clients(tables)
+        clients, left_out = list_clients(tables)
         if set(clients) != set(configuration.clients):
             configuration = replace(configuration, clients=clients)
         digest = checkpoint_digest(state.service_digest, tables.digest())
@@ -300,7 +296,7 @@ class Restorer:
         ]
         message = Checkpoint(number, digest, 0, 0)
         certificate = tuple(
-            _authenticator(replica).seal(replace(message, replica=replica.replica_id)) for replica in replicas
+            authenticator_of(replica).seal(replace(message, replica=replica.replica_id)) for replica in replicas
         )
         records: list[Record] = [
             CheckpointRecord(number, digest, state.service_digest, canonical_tables(tables)),
@@ -397,183 +393,3 @@ def _refuse_memory(settings: Settings, where: FilePath) -> None:
 
 def _has_run(folder: FilePath) -> bool:
     return (folder / STORAGE_FOLDER).exists() or (folder / MARKER_FILE).exists()
-
-
-def _authenticator(replica: ReplicaFolder) -> ReplicaAuthenticator:
-    return ReplicaAuthenticator(replica.replica_id, replica.key_pair, replica.configuration)
-
-
-def _shut_out(tables: TablesSnapshot, revoked: set[bytes], number: int) -> TablesSnapshot:
-    """Revoke those of the clients that were revoked after the backup."""
-    rows = (
-        AccessRow(row.grant, row.revoked_at or number) if row.grant.public_key in revoked else row
-        for row in decode_rows(tables.access)
-    )
-    sessions = {key: row for key, row in tables.rows.items() if key not in revoked}
-    return replace(tables, access=encode_access(tuple(rows)), rows=sessions)
-
-
-def _approvals_left(tables: TablesSnapshot) -> int:
-    """Return the approvals that a change needs, or as many as the remaining administrators can give."""
-    access, table = AccessTable(()), approvals.Approvals()
-    access.restore(tables.access)
-    table.restore(tables.approvals)
-    return min(table.policy.needed, access.count_parties(access.administrators()))
-
-
-def _let_in(tables: TablesSnapshot, client: bytes) -> tuple[TablesSnapshot, str | None]:
-    """Reset the tables for a new incarnation, and add *client* as an administrator if it is unknown.
-
-    Returns the tables and the client's new name, or None for the name if it was already known.
-    """
-    tables = replace(tables, recoveries=b"", disks=b"", members=members.for_new_incarnation(tables.members))
-    rows = {row.grant.public_key: row for row in decode_rows(tables.access)}
-    present = rows.get(client)
-    if present is not None and present.revoked_at:
-        raise ConfigurationError("the folder's client was revoked, for good: restore into a new folder")
-    if present is not None:
-        return tables, None
-    taken = {row.grant.name for row in rows.values() if not row.revoked_at}
-    names = (CLIENT_FOLDER, *(f"{CLIENT_FOLDER}-{number}" for number in range(2, len(taken) + 3)))
-    name = next(name for name in names if name not in taken)
-    rows[client] = AccessRow(Grant(client, name, is_administrator=True))
-    encoded = encode_access(tuple(rows[key] for key in sorted(rows)))
-    if len(rows) > CLIENTS_MAX or len(encoded) > ACCESS_BYTES_MAX:
-        raise ConfigurationError(
-            "the backup's access table is full, so the folder's client cannot be let in: restore into the folder "
-            "of the cluster itself, whose client is in it"
-        )
-    return replace(tables, access=encoded), name
-
-
-def write_storage(replica: ReplicaFolder, number: int, state: State, records: list[Record]) -> None:
-    """Write and fsync a replica's initial state and journal."""
-    place = storage_of(replica)
-    make_place(place)
-    owner = owner_of(replica)
-    if state.tree is not None:
-        stored.copy_tree(state.tree, state.service_digest, place)
-    else:
-        states = StateLog(place, owner)
-        states.write(number, state.leaves)
-        states.close()
-    journal = FileJournal(place, owner)
-    journal.append(records)
-    journal.close()
-    for folder in (place, place.parent, replica.path):
-        sync_folder(folder)
-
-
-def read_back(replica: ReplicaFolder, number: int, digest: bytes) -> None:
-    """Load a replica from its storage. Raises BackupRefused unless it holds exactly this checkpoint."""
-    gc.collect()  # the previously loaded state may be in a reference cycle, and two need not fit in memory
-    found = find(replica)
-    try:
-        rules = Replica(
-            replica.replica_id, replica.configuration, found.service, _authenticator(replica), found.records
-        )
-        report = rules.report()
-        is_right = (report.stable_checkpoint, report.state_digest) == (number, digest.hex()) and not report.needs_state
-        if found.damage is not None or found.votes_lost is not None or not is_right:
-            raise BackupRefused(
-                f"replica {replica.replica_id} would not begin with the backup's state: "
-                f"{found.damage or found.votes_lost or 'its service makes another state of it; is it of that version?'}"
-            )
-    finally:
-        if found.keeper is not None:
-            found.keeper.close()
-        drop_state(found.service)
-
-
-def _list_clients(tables: TablesSnapshot) -> tuple[tuple[ClientEntry, ...], list[str]]:
-    """Return the authorised clients to list in `cluster.toml`, so that an old client needs only that file, and the
-    names of those that cannot be listed."""
-    entries: list[ClientEntry] = []
-    left_out: list[str] = []
-    for row in decode_rows(tables.access):
-        grant = row.grant
-        if row.revoked_at:
-            continue
-        try:
-            prefixes = tuple(prefix.decode() for prefix in grant.prefixes)
-        except UnicodeDecodeError:
-            left_out.append(grant.name)
-            continue
-        if any(len(prefix) > KEY_PREFIX_MAX for prefix in prefixes):
-            left_out.append(grant.name)
-            continue
-        rights = grant.is_administrator, grant.is_read_only, prefixes, grant.owner, grant.is_auditor
-        entries.append(ClientEntry(grant.name, grant.public_key.hex(), *rights))
-    return tuple(entries), left_out
-
-
-def _write_configuration(cluster: ClusterFolder) -> None:
-    text = render_configuration(cluster.configuration)
-    for folder, _, _ in cluster.members():
-        replace_file(folder / CLUSTER_FILE, text, 0o644)
-
-
-def write_clients(cluster: ClusterFolder) -> None:
-    """Let every member's `cluster.toml` list the clients of *cluster*. A file that does so already stays as it is."""
-    for folder, _, _ in cluster.members():
-        own = load_configuration(folder)
-        if own.clients != cluster.configuration.clients:
-            listed = replace(own, clients=cluster.configuration.clients)
-            replace_file(folder / CLUSTER_FILE, render_configuration(listed), 0o644)
-
-
-def refuse_unfinished(directory: FilePath) -> None:
-    """Raise ConfigurationError if a restore into this cluster was interrupted."""
-    if (marker := directory / UNFINISHED_FILE).exists():
-        raise ConfigurationError(f"{directory}: {marker.read_text('utf-8', 'replace').strip()}")
-
-
-def _mend_unfinished(directory: FilePath) -> None:
-    """Make the members' client lists consistent again after an interrupted restore."""
-    if (directory / UNFINISHED_FILE).exists():
-        try:
-            write_clients(ClusterFolder(directory, load_configuration(directory / CLIENT_FOLDER)))
-        except OSError as error:
-            raise ConfigurationError(f"{directory} cannot be written: {error.strerror or error}") from error
-
-
-def _change_over(cluster: ClusterFolder, configuration: ClusterConfiguration, command: list[str]) -> None:
-    """Switch the cluster to the restored incarnation. Meanwhile a marker file names the *command* that resumes it."""
-    incarnation = configuration.incarnation
-    marker = cluster.path / UNFINISHED_FILE
-    try:
-        remedy = f"Run `{shlex.join(command)}`, with any other options that you gave to `restore`"
-        replace_file(marker, f"A restore or repair was interrupted. {remedy}\n", 0o644)
-        sync_folder(cluster.path)
-        write_clients(begun := cluster._replace(configuration=configuration))
-        renew_incarnation(begun, incarnation)
-        for folder in cluster.replicas():
-            forget_start(folder)
-            sync_folder(folder)
-        sync_folder(cluster.client())
-        marker.unlink()
-    except (OSError, ConfigurationError) as error:
-        cause = error.__cause__ or error
-        why = cause.strerror if isinstance(cause, OSError) and cause.strerror else cause
-        raise ConfigurationError(f"{cluster.path}: {why}; the restore is not ended: do it again") from error
-    for folder in cluster.replicas():
-        for place in (folder / STORAGE_FOLDER).iterdir():
-            if place.name != incarnation:
-                shutil.rmtree(place, ignore_errors=True)
-
-
-def _forget(cluster: ClusterFolder, incarnation: str) -> None:
-    """Delete the storage written by a failed restore."""
-    for folder in cluster.replicas():
-        storage = folder / STORAGE_FOLDER
-        shutil.rmtree(storage / incarnation, ignore_errors=True)
-        with suppress(OSError):  # it holds another history, or is a link or a disk of its own
-            storage.rmdir()
-
-
-def sync_all(folder: FilePath) -> None:
-    """fsync a directory and its subdirectories. Their files must already be synced."""
-    for path in folder.rglob("*"):
-        if path.is_dir():
-            sync_folder(path)
-    sync_folder(folder)

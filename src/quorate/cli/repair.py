@@ -14,8 +14,8 @@ import click
 from quorate.admin.connecting import NO_WAIT, connect
 from quorate.admin.newcomers import retiring_former
 from quorate.backup.classes import present_version
+from quorate.backup.installation import refuse_unfinished
 from quorate.backup.repair import Repaired, left_by_replicas, repair_cluster
-from quorate.backup.restore import refuse_unfinished
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import replica_timeout_option
 from quorate.cli.common.other_results import differences_as_json, exit_if_different

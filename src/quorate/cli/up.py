@@ -24,7 +24,7 @@ from quorate.admin.start_plan import plan_start
 from quorate.admin.supervisor import Emit, Supervisor
 from quorate.auth.files import is_empty
 from quorate.backup.classes import has_versions
-from quorate.backup.restore import refuse_unfinished
+from quorate.backup.installation import refuse_unfinished
 from quorate.backup.revocations import describe_admitted
 from quorate.cli.check import warnings_of
 from quorate.cli.common.directory import (
