@@ -16,7 +16,7 @@ from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import Method
 from quorate.objects.rows import Rows, encode
 from quorate.objects.storage import timers
-from quorate.objects.storage.stored import Loaded
+from quorate.objects.storage.loaded import Loaded
 from quorate.objects.surroundings import current_surroundings
 
 TICKET: Final = "*ticket"

@@ -49,7 +49,9 @@ from quorate.objects.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.rows import ChangedRows, Rows, next_number
 from quorate.objects.schema.migrations import ONLY_IN_METHODS
 from quorate.objects.storage import indexing, timers
-from quorate.objects.storage.stored import Fields, Loaded, StoredClass, shapes_in
+from quorate.objects.storage.loaded import Loaded
+from quorate.objects.storage.row_format import Fields, shapes_in
+from quorate.objects.storage.stored import StoredClass
 from quorate.objects.storage.timers import Timer, arguments_of, method_named
 from quorate.objects.storage.upgrade import migrate
 from quorate.objects.surroundings import LOCAL_VALUES, is_refusal

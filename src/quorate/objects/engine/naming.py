@@ -12,7 +12,8 @@ from quorate.objects.containers.log import _MARK
 from quorate.objects.declaration.builtin_methods import SWITCH
 from quorate.objects.proxy.idempotency import without_key
 from quorate.objects.rows import encode, read_entry
-from quorate.objects.storage.stored import _prefix_of, _read_fields, _read_row, has_types
+from quorate.objects.storage.row_format import has_types, read_fields, read_row
+from quorate.objects.storage.stored import _prefix_of
 from quorate.objects.values import codec
 from quorate.objects.values.scopes import Scope
 from quorate.objects.wire.calls import JSON_SUFFIX, WITH_TYPES, Returned, decode_answer, decode_calls
@@ -102,7 +103,7 @@ def _is_object(key: bytes) -> bool:
 
 def _fields_in(row: Any) -> dict[str, msgspec.Raw]:
     with suppress(*UNREADABLE):
-        return _read_fields(_read_row(row)[2] if type(row) is bytes and has_types(row) else row)
+        return read_fields(read_row(row)[2] if type(row) is bytes and has_types(row) else row)
     return {}
 
 

@@ -1,15 +1,9 @@
-"""Loads and stores objects as table rows. A "stamp" is the id of an annotation (`objects.schema.conversions`).
-
-    Class/name    [number of migrations, [stamp of each field], {field: value}]
-
-A container has None for its value. A field that the class has lost stays in the row until a migration has seen it.
-An unannotated field is kept in the same way, with a stamp of its own.
-"""
+"""Loads and stores the objects of a class, as the rows that `objects.storage.row_format` describes."""
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Mapping, MappingView
+from collections.abc import Callable, Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, replace
@@ -22,8 +16,8 @@ from quorate import features
 from quorate.contract.nesting import call_nested, with_equal_nesting
 from quorate.errors import NotReady
 from quorate.objects.containers import Log, Map, SortedMap, has_index
-from quorate.objects.containers.base import Container, Contents
-from quorate.objects.declaration.classes import ClassInfo, no_field
+from quorate.objects.containers.base import Contents
+from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.declaration.methods import Method
 from quorate.objects.outdated import as_one_call
@@ -31,6 +25,15 @@ from quorate.objects.rows import SHAPE, ChangedRows, Entry, Rows, encode
 from quorate.objects.schema.conversions import ENTRIES, Conversions, Stage, places_of
 from quorate.objects.schema.migrations import Declared, History, Migration
 from quorate.objects.schema.type_schemas import like_default
+from quorate.objects.storage.loaded import Loaded
+from quorate.objects.storage.row_format import (
+    ROW,
+    Fields,
+    has_types,
+    read_fields,
+    read_row,
+    shapes_in,
+)
 from quorate.objects.surroundings import has_feature, surround
 from quorate.objects.values import codec, typed
 from quorate.objects.values.floats import warn_of_floats
@@ -39,127 +42,13 @@ from quorate.objects.values.instances import UnknownRecord
 from quorate.objects.values.model_input import classes_kept, models_among
 from quorate.objects.values.scopes import Scope
 
-_ROW: Final = b"\x93"
-"""First byte of a row. In state format 2, rows are dictionaries instead."""
-_UNANNOTATED: Final = -1
-"""The annotation id stored for fields that have no annotation."""
 _ONE_ITEM: Final = b"\x81"
 """msgpack's header of a one-entry map."""
 _NONE: Final = msgspec.Raw(b"\xc0")
-_read_row: Final = msgspec.msgpack.Decoder(tuple[int, list[int], msgspec.Raw]).decode
-_read_fields: Final = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
 
 
 def _prefix_of(key: bytes, name: str) -> bytes:
     return b"%b\0%b\0" % (key, name.encode())
-
-
-def has_types(row: bytes) -> bool:
-    """Whether a row has the typed encoding of state format 3 and later."""
-    return row.startswith(_ROW)
-
-
-def shapes_in(row: bytes) -> dict[str, int]:
-    """Return the annotation id of each field in a row, by name. Empty for a row of state format 2."""
-    if not has_types(row):
-        return {}
-    _, shapes, written = _read_row(row)
-    return dict(zip(_read_fields(written), shapes, strict=True))
-
-
-def with_level(row: bytes, level: int) -> bytes:
-    """Return the row with its migration count set to *level*."""
-    return encode((level, *_read_row(row)[1:]))
-
-
-class Fields(msgspec.Struct, frozen=True):
-    """The decoded fields of a row."""
-
-    values: dict[str, Any]
-    """The declared fields present in the row."""
-    lost: dict[str, tuple[int, Any]]
-    """Stored fields that the class does not declare, as (annotation id, value) by name."""
-    mismatches: dict[str, TypeMismatch]
-    """Fields whose values mismatch their annotations."""
-
-    def unannotated(self, info: ClassInfo) -> dict[str, tuple[int, Any]]:
-        """Return the stored fields that *info* has as unannotated attributes, except formerly annotated ones."""
-        return {name: one for name, one in self.lost.items() if one[0] == _UNANNOTATED and name in info.unannotated}
-
-
-class Loaded(msgspec.Struct, eq=False):
-    """A replicated object loaded for a call: its instance, row key and containers."""
-
-    stored: StoredClass
-    key: bytes
-    instance: Any
-    attached: dict[str, Container]
-    lost: dict[str, tuple[int, Any]] = {}
-    source: bytes | None = None
-    """The object's source row, if read by the typed codec."""
-
-    def row(self, owners: codec.Owners | None = None, *, is_stored: bool = True) -> bytes:
-        """Encode the object. If *is_stored* is false, a value that has replaced a container is encoded inline."""
-        stored, own = self.stored, self.instance.__dict__
-        if not self.lost:
-            values = own | self._placeholders(is_stored) if self.attached else own
-            if written := stored.typed_fields.write(values, owners, stored.title_of_fields):
-                return stored.header + written
-        values = {name: own[name] for name in stored.info.fields if name in own}
-        others = self._other_attributes(is_checked=owners is not None) if len(own) > len(values) else self.lost
-        return stored.write(values | self._placeholders(is_stored), others, owners)
-
-    def _placeholders(self, is_stored: bool) -> dict[str, None]:
-        own = self.instance.__dict__
-        return {name: None for name, one in self.attached.items() if is_stored or own.get(name) is one}
-
-    def _other_attributes(self, *, is_checked: bool) -> dict[str, tuple[int, Any]]:
-        info, own = self.stored.info, self.instance.__dict__
-        for name in own if is_checked else ():
-            if not hasattr(info.cls, name):  # a `cached_property` has its name in the class
-                raise no_field(info.cls, name)
-        assigned = sorted(info.unannotated.intersection(own)) if has_feature(features.UNANNOTATED_FIELDS) else []
-        return self.lost | {name: (_UNANNOTATED, own[name]) for name in assigned}
-
-    def take_replacements(self) -> dict[str, list[Any]]:
-        """Return the entries assigned over container fields, as by `self.prices = {}`. They are collected from all
-        objects before any is refilled, as two may have been swapped."""
-        own, taken = self.instance.__dict__, {}
-        for name, container in self.attached.items():
-            if (value := own.get(name, ())) is not container:
-                self.stored.refuse_other_behaviour(name, value)
-                taken[name] = list(dict(value).items()) if isinstance(container, Map) else self._items(name, value)
-        return taken
-
-    def _items(self, name: str, value: Any) -> list[Any]:
-        stored = self.stored
-        if isinstance(value, str | bytes) and not stored.is_lenient:
-            raise TypeError(f"{stored.info.cls.__name__}.{name} is a Log: assign a list, not text")
-        if isinstance(value, AbstractSet) and not isinstance(value, MappingView):
-            if not stored.is_migrating:
-                raise TypeError(f"{stored.info.cls.__name__}.{name} is a Log, and a set has no order: use `sorted`")
-            value = stored.info.types[name].adapt(set(value))
-        return list(value)
-
-    def claim_containers(self, owners: codec.Owners) -> None:
-        """Register the container fields' values in *owners*, so that storing them in another row too is an error."""
-        for name in self.attached:
-            if isinstance(value := self.instance.__dict__.get(name), Container | dict | list):
-                owners.claim([value], f"{self.stored.info.cls.__name__}.{name}")
-
-    def fill(self, replacements: dict[str, list[Any]]) -> None:
-        """Replace the contents of the named containers."""
-        for name, entries in replacements.items():
-            container: Any = self.attached[name]._successor()
-            container.update(entries) if isinstance(container, Map) else container.extend(entries)
-            self.instance.__dict__[name] = self.attached[name] = container
-
-    def stored_alone(self) -> bytes:
-        """Flush the containers and return the object's row. No other object may be in use."""
-        self.fill(self.take_replacements())
-        for container in self.attached.values():
-            container.flush()
-        return self.row()
 
 
 @dataclass(frozen=True)
@@ -205,7 +94,7 @@ class StoredClass:
     @cached_property
     def header(self) -> bytes:
         """Prefix of a row that has exactly this version's fields."""
-        return _ROW + encode(self.level) + encode(list(self._stamps.values()))
+        return ROW + encode(self.level) + encode(list(self._stamps.values()))
 
     @cached_property
     def title_of_fields(self) -> str:
@@ -325,14 +214,14 @@ class StoredClass:
         info, fields, problem = self.info, Fields({}, {}, {}), ""
         if has_types(row):
             written: bytes | msgspec.Raw
-            _, shapes, written = _read_row(row)
+            _, shapes, written = read_row(row)
             if mutables is None and not row.startswith(self.header):
                 written, stamps = self.through_earlier_versions(bytes(written), shapes_in(row), info.types)
                 shapes = list(stamps.values())
             values, problem = codec.read_and_judge(written, self.scope, mutables)
             found = zip(values.items(), shapes, strict=True)
         else:
-            raws = {name: raw for name, raw in _read_fields(row).items() if name != SHAPE}
+            raws = {name: raw for name, raw in read_fields(row).items() if name != SHAPE}
             values = {name: info.types.get(name, ANY).read_format_2(raw) for name, raw in raws.items()}
             values |= dict.fromkeys(self.history.containers_of_format_2)
             found = zip(values.items(), (self._stamps.get(name, ANY.shape) for name in values), strict=True)
@@ -359,7 +248,7 @@ class StoredClass:
     def read_unconverted(self, row: bytes) -> dict[str, Any]:
         """Decode a row's fields unconverted, with placeholders for classes and None for containers."""
         if has_types(row):
-            return dict(codec.read(_read_row(row)[2], Scope()))
+            return dict(codec.read(read_row(row)[2], Scope()))
         fields = {name: value for name, value in msgspec.msgpack.decode(row).items() if name != SHAPE}
         return fields | dict.fromkeys(self.history.containers_of_format_2)
 
@@ -369,7 +258,7 @@ class StoredClass:
         """Decode a row as plain data, for `upgrade`'s `old` argument. Container entries appear as the *replaced*
         version would have written them."""
         if has_types(row):
-            old: dict[str, Any] = codec.read(_read_row(row)[2], self.scope, mutables, is_plain=True)
+            old: dict[str, Any] = codec.read(read_row(row)[2], self.scope, mutables, is_plain=True)
         else:
             old = self.read_unconverted(row)
         containers = (name for name in self.history.containers if old.get(name, ...) is None)
@@ -402,7 +291,7 @@ class StoredClass:
                 warn_of_floats(types[name], value, f"{title}.{name}")
         if lost or list(values) != list(self.info.fields):
             shapes = [*(self._stamps[name] for name in values), *(shape for shape, _ in lost.values())]
-            header = _ROW + encode(self.level) + encode(shapes)
+            header = ROW + encode(self.level) + encode(shapes)
         return header + written
 
     # Conversions
@@ -431,10 +320,10 @@ class StoredClass:
 
     def converted_row(self, row: bytes) -> bytes:
         """Convert a row's fields to this version's annotations where possible."""
-        level, _, written = _read_row(row)
+        level, _, written = read_row(row)
         missed = self.through_earlier_versions(bytes(written), shapes_in(row), self.info.types)
         converted, stamps = self._convert(*missed, list(missed[1]), "")
-        return _ROW + encode(level) + encode(list(stamps.values())) + converted
+        return ROW + encode(level) + encode(list(stamps.values())) + converted
 
     @cached_property
     def _places(self) -> dict[str, Type]:
@@ -505,12 +394,12 @@ class StoredClass:
         row, as after a `dict` has become a `Map`."""
         if not self.history.migrations or row.startswith(self.header):
             return []
-        level, _, written = _read_row(row) if has_types(row) else (self._level_in_format_2(row), [], row)
-        in_the_row = (name for name, value in _read_fields(written).items() if value != _NONE)
+        level, _, written = read_row(row) if has_types(row) else (self._level_in_format_2(row), [], row)
+        in_the_row = (name for name, value in read_fields(written).items() if value != _NONE)
         return self._missed(level, {"", *in_the_row})
 
     def _level_in_format_2(self, row: bytes) -> int:
-        found = _read_fields(row)
+        found = read_fields(row)
         for number, one in enumerate(self.history.migrations):
             if one.of_format_2 is not None and SHAPE in found:
                 shape, names = one.of_format_2
@@ -521,7 +410,7 @@ class StoredClass:
     def move_out(self, rows: Rows, key: bytes, row: bytes, name: str, level: int) -> bytes:
         """Move a former `dict` or `list` field's entries into its container at migration *level*, where later
         migrations find them. Return the row without them."""
-        own_level, shapes, written = _read_row(row)
+        own_level, shapes, written = read_row(row)
         values = codec.read(written, Scope())
         found, values[name] = values.get(name), None
         container: Any = self.container(rows, key, name)
@@ -539,7 +428,7 @@ class StoredClass:
             raise TypeError(f"two keys of {contents.title} would become one: set it in `upgrade`")
         container.flush()
         changed.pass_on()
-        return _ROW + encode(own_level) + encode(shapes) + codec.write(values)
+        return ROW + encode(own_level) + encode(shapes) + codec.write(values)
 
     def _migrated_entry(self, name: str, entry: Entry) -> Entry:
         for _, migration in self._missed(0 if entry.stamp is None else entry.stamp[0], [name]):

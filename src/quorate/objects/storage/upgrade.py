@@ -16,7 +16,8 @@ from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import finish
 from quorate.objects.rows import ChangedRows, Rows
 from quorate.objects.schema.migrations import Migration
-from quorate.objects.storage.stored import Fields, StoredClass, has_types, shapes_in, with_level
+from quorate.objects.storage.row_format import Fields, has_types, shapes_in, with_level
+from quorate.objects.storage.stored import StoredClass
 from quorate.objects.values import codec
 from quorate.objects.values.codec import may_differ_in_one_shape
 from quorate.objects.values.descriptors import unreadable
