@@ -26,7 +26,7 @@ from msgspec.msgpack import Ext
 from quorate.contract.nesting import with_equal_nesting
 from quorate.objects.declaration.methods import BY_POSITION, Method
 from quorate.objects.engine.class_registry import ClassRegistry
-from quorate.objects.engine.execution import method_of
+from quorate.objects.engine.dispatch import method_of
 from quorate.objects.engine.json_calls import NO_CLASSES, JsonMethod
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import is_pydantic_class

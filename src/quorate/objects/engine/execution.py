@@ -22,8 +22,7 @@ from quorate.contract.hooks import Positions
 from quorate.core.ports import Context
 from quorate.objects.containers.base import draft_of
 from quorate.objects.containers.names import Names
-from quorate.objects.coordination.deliveries import GIVE_BACK, Delivering
-from quorate.objects.coordination.lock_queues import QUEUE, WAIT, QueueRow, has_queue, is_disposable
+from quorate.objects.coordination.lock_queues import QUEUE, QueueRow, has_queue, is_disposable
 from quorate.objects.declaration.builtin_methods import DELETE, EVERY, FIELDS, HIDDEN, NAMES
 from quorate.objects.declaration.classes import unassigned
 from quorate.objects.declaration.enforcement import CallChecks, unchanged_fields
@@ -31,9 +30,9 @@ from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.access import refuse_unless_open, why_not_deletable
 from quorate.objects.engine.arguments import read_arguments
 from quorate.objects.engine.class_registry import ClassRegistry
+from quorate.objects.engine.dispatch import method_of
 from quorate.objects.engine.inspection import (
     CLASSES,
-    OF_NO_CLASS,
     READ_CATALOGUE,
     SCHEMAS,
     SHOW,
@@ -60,7 +59,7 @@ from quorate.objects.values import codec
 from quorate.objects.values.descriptors import unreadable
 from quorate.objects.values.typed import NO_CODECS, UNHANDLED
 from quorate.objects.wire import calls
-from quorate.objects.wire.calls import JSON_SUFFIX, Call
+from quorate.objects.wire.calls import Call
 
 _LIVES: Final = b"\0lives"
 _TOKEN: Final = b"\0token\0"
@@ -114,31 +113,6 @@ class _Used(msgspec.Struct):
     """The object's encoded row before the call, for detecting changes. None if it is stored in any case."""
     is_unassigned: bool = False
     """Whether the object is new, was opened by a method, and has had no field assigned."""
-
-
-def method_of(registry: ClassRegistry, call: Call, state_format: int) -> tuple[StoredClass, Method]:
-    """Resolve a call to its class and method. Raises LookupError if either is unknown."""
-    if "\0" in call.name:
-        raise LookupError("the name of an object has a zero byte in it")
-    if call.method in OF_NO_CLASS and state_format >= features.OBJECT_INSPECTION:
-        return registry.classes[min(registry.classes)], OF_NO_CLASS[call.method]  # any class will do
-    if call.method == SCHEMAS.name and state_format >= features.JSON_CALLS:
-        return registry.classes[min(registry.classes)], SCHEMAS
-    stored = registry.named(call.kind)
-    if call.method == WAIT.name and has_queue(stored.info, state_format):
-        return stored, WAIT
-    method = stored.info.methods.get(call.method) or EVERY.get(call.method)
-    if method is None:
-        if call.method == SHOW.name and state_format >= features.OBJECT_INSPECTION:
-            return stored, SHOW
-        can_give_back = state_format >= features.RETURNED_DELIVERIES and issubclass(stored.info.cls, Delivering)
-        if call.method == GIVE_BACK.name and can_give_back:
-            return stored, GIVE_BACK
-        name, wanted = stored.info.name, call.method
-        if state_format >= features.JSON_CALLS and (wanted := wanted.removesuffix(JSON_SUFFIX)) in stored.info.methods:
-            return stored, JsonMethod(stored.info.methods[wanted], registry)
-        raise LookupError(f"{name} has no method {wanted} at the replicas: is their file an older one?")
-    return stored, method
 
 
 def _with_defaults(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:

@@ -11,7 +11,7 @@ from quorate.core.ports import Context
 from quorate.objects.coordination.lock_queues import WAIT, has_queue
 from quorate.objects.declaration.builtin_methods import DELETE, OF_SERVICE
 from quorate.objects.engine.class_registry import ClassRegistry
-from quorate.objects.engine.execution import method_of
+from quorate.objects.engine.dispatch import method_of
 from quorate.objects.rows import GARBAGE, ChangedRows, Rows
 from quorate.objects.wire.calls import Call
 

@@ -34,8 +34,9 @@ from quorate.objects.engine import outcomes, ticks
 from quorate.objects.engine.active_version import TOKEN_FLOOR_KEY, VERSION_KEY, ActiveVersion
 from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.direct import Request, begin_request, is_exempt, plans_of
+from quorate.objects.engine.dispatch import method_of
 from quorate.objects.engine.equal_calls import canonical_form
-from quorate.objects.engine.execution import ROW_WORK, Execution, method_of
+from quorate.objects.engine.execution import ROW_WORK, Execution
 from quorate.objects.engine.growth import no_space, outgrows, refuse_growth
 from quorate.objects.engine.naming import targets_of
 from quorate.objects.engine.output import OUTPUT
