@@ -22,7 +22,8 @@ from benchmarks.processes import temporary_processes
 from benchmarks.rounds import Options, Row, Rows
 from benchmarks.runner import Step
 from benchmarks.systems.quorate import Cluster
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import AsyncClient
+from quorate.client.from_folder import connect
 from quorate.config import new_settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed

@@ -18,7 +18,7 @@ import msgspec
 from benchmarks.load.process import LoadProcess
 from benchmarks.processes import LOOPBACK, Processes, free_ports, is_listening, python_module, temporary_processes
 from benchmarks.systems.system import System, in_one_view
-from quorate.client.aio import connect
+from quorate.client.from_folder import connect
 from quorate.config import ClientEntry, new_settings
 from quorate.folders.creation import create_client, create_cluster
 from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, load_client, render_configuration

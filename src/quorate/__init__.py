@@ -21,7 +21,8 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from quorate.batteries import Counter, Dict, Election, Lock, Queue, Semaphore, Set
-    from quorate.client.aio import AsyncClient, connect
+    from quorate.client.aio import AsyncClient
+    from quorate.client.from_folder import connect
     from quorate.client.sync import Client, connect_sync
     from quorate.client.timeouts import timeout
     from quorate.core.ports import Context, Service
@@ -173,7 +174,7 @@ _MODULES = {
     "caller_owner": "quorate.objects.surroundings",
     "allows": "quorate.objects.engine.permissions",
     "keeps": "quorate.objects.engine.permissions",
-    "connect": "quorate.client.aio",
+    "connect": "quorate.client.from_folder",
     "connect_sync": "quorate.client.sync",
     "next_token": "quorate.objects.surroundings",
     "now": "quorate.objects.surroundings",

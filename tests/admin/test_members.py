@@ -20,7 +20,7 @@ def test_leavers_are_a_list_of_strings(tmp_path, leaving):
 
 def test_the_passphrase_of_the_caller_opens_the_key(tmp_path, monkeypatch):
     cluster = create_cluster(tmp_path / "shop", [("127.0.0.1", 1)], "counter", Settings(), passphrase="open sesame")
-    monkeypatch.setattr("quorate.client.aio.AsyncClient", Mock(side_effect=ConnectionError("the key is open")))
+    monkeypatch.setattr("quorate.client.from_folder.AsyncClient", Mock(side_effect=ConnectionError("the key is open")))
     options = Options(cluster.path, ui=Mock(passphrase=lambda path: "open sesame"))
     with pytest.raises(ConnectionError, match="the key is open"):
         asyncio.run(change_members(options, count=1))

@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import AsyncClient
+from quorate.client.from_folder import connect
 from quorate.config import Settings
 from quorate.core.access import AccessTable
 from quorate.errors import PermissionDenied, RequestFailed

@@ -12,7 +12,8 @@ from msgspec.structs import replace
 
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.keys import KeyPair
-from quorate.client.aio import AsyncClient, ClusterUnreachable, connect
+from quorate.client.aio import AsyncClient, ClusterUnreachable
+from quorate.client.from_folder import connect
 from quorate.client.waiting import ClientLimits
 from quorate.config import ClientEntry, Settings
 from quorate.errors import (

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from quorate.client.aio import connect
+from quorate.client.from_folder import connect
 from quorate.config import Settings
 from quorate.errors import RequestTimeout
 

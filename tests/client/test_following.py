@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from quorate.client.aio import connect
+from quorate.client.from_folder import connect
 from quorate.errors import RequestTimeout
 from support.chains import successor_of
 

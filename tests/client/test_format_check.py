@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from quorate.client.aio import connect
+from quorate.client.from_folder import connect
 from quorate.errors import RequestNotSent, RequestTimeout
 from quorate.folders.folder import CLUSTER_FILE, render_configuration
 from quorate.net import handshake

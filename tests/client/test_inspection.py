@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorate.client.aio import connect
+from quorate.client.from_folder import connect
 from quorate.errors import RequestFailed
 
 

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from quorate.auth.authenticator import ReplicaAuthenticator
-from quorate.client.aio import connect
+from quorate.client.from_folder import connect
 from quorate.errors import RequestTimeout
 from quorate.net.links import Identity, listen
 

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from quorate.client import awaits
-from quorate.client.aio import connect
+from quorate.client.from_folder import connect
 from quorate.messages.reads import ReadReply
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from quorate.admin.standing import ClusterStatus
 from quorate.cli import doctor, status
-from quorate.client.aio import connect
+from quorate.client.from_folder import connect
 from quorate.config import Settings
 from quorate.errors import ClusterUnreachable
 from quorate.folders.creation import create_cluster

@@ -17,7 +17,7 @@ from support.protocol_page import RULES
 SOURCES = Path(__file__).parents[2] / "src"
 ENTRY_POINTS = (
     "quorate.runtime.bootstrap.run_replica",
-    "quorate.client.aio.connect",
+    "quorate.client.from_folder.connect",
     "quorate.cli.backup._add_to_folder",
 )
 Definition = ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef

@@ -6,7 +6,7 @@ from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from typing import Final
 
-from quorate.client import aio
+from quorate.client import aio, from_folder
 
 NO_WAIT: Final = 0.0
 """The timeout of a command that also works while the cluster is down, such as `status` or a gateway."""
@@ -19,4 +19,4 @@ def connect(
 
     Unlike `quorate.connect` it has no default timeout, so a command cannot forget to pass its `--timeout`.
     """
-    return aio.connect(directory, wait_seconds=timeout, passphrase=passphrase)
+    return from_folder.connect(directory, wait_seconds=timeout, passphrase=passphrase)

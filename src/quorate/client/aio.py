@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import secrets
 import sys
 import time
@@ -20,10 +19,8 @@ from quorate.client import receipted
 from quorate.client.administration import Administration
 from quorate.client.awaits import Awaits
 from quorate.client.backups import BackupQuestions, Pieces
-from quorate.client.clean_ups import wait_for_clean_ups
 from quorate.client.coalescer import Coalescer
 from quorate.client.distance import Distance
-from quorate.client.following import look_when_cut_off, write_down
 from quorate.client.format_check import FormatCheck
 from quorate.client.inspection import Inspections
 from quorate.client.large_answers import LargeAnswers
@@ -44,8 +41,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, ClusterReplaced, MalformedMessage, RequestRefused, RequestTimeout
 from quorate.errors import ClusterUnreachable as ClusterUnreachable
-from quorate.folders.folder import client_folder_of, is_behind, load_client
-from quorate.host.service_import import connecting
+from quorate.folders.folder import is_behind
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import SEPARATE_BYTES, BackupPieces, Inspection, Reply
 from quorate.messages.reads import ADVICE_NONCE, ReadReply
@@ -53,7 +49,7 @@ from quorate.messages.tree import Path
 from quorate.net.alarm import microseconds_now
 from quorate.net.links import LinkLimits
 from quorate.net.switchboard import FRAMES_MAX
-from quorate.net.tls import Credentials, credentials_of
+from quorate.net.tls import Credentials
 from quorate.proofs.receipt import Receipt
 
 if TYPE_CHECKING:
@@ -550,45 +546,3 @@ class AsyncClient:
         elif isinstance(message, BackupPieces) and self._backups.awaits(message):
             self._authenticator.open(frame)
             self._backups.receive(message, envelope.attachments)
-
-
-@asynccontextmanager
-async def connect(
-    path: str | os.PathLike[str],
-    *,
-    sessions: int = _LIMITS.sessions,
-    wait_seconds: float = CONNECT_SECONDS,
-    passphrase: str | None = None,
-) -> AsyncIterator[AsyncClient]:
-    """Connect to the cluster of the client folder *path*, and yield an `AsyncClient`, which is closed on exit.
-
-    *wait_seconds* limits the wait for enough replicas to connect. With 0 there is no wait, and operations queue until
-    the cluster is reachable: use this for a cluster that may be down.
-
-    *sessions* is the number of requests in flight. Each carries any number of concurrent calls.
-
-    *passphrase* decrypts an encrypted key. The default comes from `QUORATE_PASSPHRASE_FILE` or `QUORATE_PASSPHRASE`.
-
-    Raises ConfigurationError if the folder is invalid, or ClusterUnreachable, which names the missing replicas and the
-    reasons, if the wait expires.
-
-    Example: `async with quorate.connect("quorate-data/client") as cluster: ...`
-    """
-    connecting()
-    key_pair, configuration = load_client(path, None if passphrase is None else lambda _: passphrase)
-    credentials = credentials_of(client_folder_of(path), key_pair, configuration)
-    client = AsyncClient(key_pair, configuration, _LIMITS._replace(sessions=sessions), credentials=credentials)
-    folder = client_folder_of(path).absolute()
-    client.when_moved = partial(write_down, folder)
-    looking = asyncio.create_task(look_when_cut_off(folder, lambda: client.is_cut_off, client.follow))
-    try:
-        if wait_seconds > 0:
-            await client.wait_connected(wait_seconds)
-        yield client
-    finally:
-        looking.cancel()
-        try:
-            await wait_for_clean_ups()
-        finally:
-            client.close()
-        await client.wait_closed()

@@ -17,8 +17,9 @@ from types import TracebackType
 from typing import Any, Final, Self, TypeVar, overload
 from weakref import WeakSet
 
-from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS, connect
+from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS
 from quorate.client.client_thread import ClientThread, Job, Work
+from quorate.client.from_folder import connect
 from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, seconds_to_send, timeout_of
 from quorate.client.waiting import CLOSED, ClientLimits, Operation, bytes_of
 from quorate.client.watches import Watch

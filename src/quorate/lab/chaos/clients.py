@@ -5,7 +5,8 @@ from __future__ import annotations
 from contextlib import AsyncExitStack
 from pathlib import Path
 
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import AsyncClient
+from quorate.client.from_folder import connect
 
 
 class ReconnectingClient:

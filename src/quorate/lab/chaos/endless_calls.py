@@ -12,7 +12,8 @@ from typing import Final
 
 import msgspec
 
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import AsyncClient
+from quorate.client.from_folder import connect
 from quorate.errors import CallAborted
 from quorate.lab.chaos.workload import BaseWorkload
 from quorate.objects.wire.calls import Call, Returned, decode_answer, encode_plain

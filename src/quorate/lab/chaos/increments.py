@@ -19,7 +19,8 @@ from pathlib import Path
 from random import Random
 from typing import Final, NamedTuple
 
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import AsyncClient
+from quorate.client.from_folder import connect
 from quorate.errors import QuorateError
 from quorate.folders.folder import CLIENT_FOLDER, load_configuration
 from quorate.lab.attack.callers import now
