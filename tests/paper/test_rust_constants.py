@@ -25,7 +25,7 @@ RUST = {
 }
 """By file and name, as `replica/pace:GAPS`, the expression of each constant and its comment."""
 PYTHON = {
-    f"{'.'.join(path.relative_to(ROOT / 'src/quorate').with_suffix('').parts)}.{name}"
+    f"{'.'.join(path.relative_to(ROOT / 'src/quorate').with_suffix('').parts).removesuffix('.__init__')}.{name}"
     for path in (ROOT / "src/quorate").rglob("*.py")
     for name in re.findall(r"^(_?[A-Z][A-Z_0-9]*)(?::.*)? = ", path.read_text(), re.M)
     if "lab" not in path.relative_to(ROOT).parts
