@@ -35,7 +35,7 @@ Every command, with its arguments, examples, exit codes and options. `quorate CO
 
 _SHARED: Final = """## Shared options
 
-Each command lists its own options, and then, after "Also", those that it has of these.
+Each command lists its own options, and then, after "Also", those that it has of these. N stands for a number.
 """
 
 _SETTINGS: Final = """# Settings

@@ -17,6 +17,7 @@ PAGES = [
     *sorted((ROOT / "tests").glob("**/*.md")),
     *sorted((ROOT / "benchmarks").glob("**/*.md")),
 ]
+MANUAL_BYTES_MAX = 750_000
 LINK = re.compile(r"\]\(([^)#:\s]+)(?:#[^)]*)?\)")
 
 
@@ -82,3 +83,8 @@ def test_the_manual_lists_the_programs_that_are_tried() -> None:
     page = (ROOT / "docs" / "reference" / "redis.md").read_text()
     rows = [f"| {program.name} | {program.version} | {program.tried} |" for program in programs]
     assert [row for row in rows if row not in page] == []
+
+
+def test_the_manual_stays_within_its_size() -> None:
+    size = sum(page.stat().st_size for page in (ROOT / "docs").glob("**/*.md"))
+    assert size <= MANUAL_BYTES_MAX, "cut what another page, `--help` or the code says already"
