@@ -23,7 +23,7 @@ def table(text: str) -> dict[str, list[str]]:
     return {row: [cell.strip() for cell in cells.split("|")] for row, cells in lines}
 
 
-CATALOGUE = table((DOCS / "facts.md").read_text().partition("\n## 7.")[2])
+CATALOGUE = table((DOCS.parents[1] / "tests" / "paper" / "facts.md").read_text().partition("\n## 7.")[2])
 PAGE = table((DOCS / "adversary.md").read_text())
 
 
