@@ -394,7 +394,7 @@ def resume(directory: Path, as_json: bool, timeout: float) -> None:
     \b
     Example:  quorate client resume shop
 
-    Exit codes: 0 no client is suspended any more; 1 it was refused, as before state format 6, or the request timed
+    Exit codes: 0 no client is suspended any more; 1 it was refused, or the request timed
     out; 2 DIRECTORY is wrong; 5 the change awaits approvals.
     """
     number = administer(directory, timeout, Administration.lift_penalties)

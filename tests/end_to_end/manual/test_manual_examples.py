@@ -29,7 +29,8 @@ ROOT = Path(__file__).parents[3]
 BLOCK = re.compile(r"(?:`(\w+\.py)`\S*:\n\n)?```(python|console)\n(.*?)```", re.DOTALL)
 COMMAND = re.compile(r"^(?:\$ |(?=\^C))(.*?)(?: +# .*)?\n((?:[^$^].*\n)*)", re.MULTILINE)
 DONE_ALREADY = ("python3 -m venv ", "pip install ", "make test")
-SERVER = re.compile(r"quorate (up|mount|lab)\b")
+SERVER = re.compile(r"quorate (up|mount|lab|gateway nfs)\b")
+READY = re.compile("Ctrl-C|sudo mount")
 
 
 class Reader:
@@ -37,7 +38,7 @@ class Reader:
 
     def __init__(self, folder):
         self.folder, self.servers = folder, {}
-        self.redis_port, self.nfs_port, self.http_port = free_ports(3)
+        self.redis_port, self.nfs_port, self.second_nfs_port, self.http_port = free_ports(4)
         path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
         self.shell = {
             "cwd": folder,
@@ -78,6 +79,7 @@ class Reader:
         """With this installation and free ports. Only `quorate-data` sees faults, so the others need one replica."""
         command = command.removeprefix(".venv/bin/").replace("make up", "quorate up")
         command = command.replace(":8080", f":{self.http_port}").replace("curl ", "curl --silent --noproxy '*' ")
+        command = command.replace(":2050", f":{self.second_nfs_port}")
         if "PID" in command:
             status = Helpers.status(self.folder / "quorate-data")
             return command.replace("PID", str(status["replicas"][status["view"] % status["n"]]["pid"]))
@@ -87,14 +89,14 @@ class Reader:
         return command.replace("redis-cli", f"redis-cli --no-raw -p {self.redis_port}")
 
     def serve(self, command):
-        """Start a server unless an earlier page has. Each says how to stop it once it is ready."""
+        """Start a server unless an earlier page has. Once it is ready, each says how to stop or mount it."""
         if command not in self.servers:
             log = self.folder / f"terminal-{len(self.servers)}.log"
             with log.open("w") as output:
                 arguments = ["bash", "-c", f"exec {command}"]
                 self.servers[command] = subprocess.Popen(arguments, stdout=output, process_group=0, **self.shell), log
         process, log = self.servers[command]
-        eventually(lambda: "Ctrl-C" in log.read_text() or process.poll() is not None, command, 40)
+        eventually(lambda: READY.search(log.read_text()) or process.poll() is not None, command, 40)
         assert process.poll() is None, f"{command}\n{log.read_text()}"
         return log.read_text()
 
