@@ -399,8 +399,8 @@ class PlainTraffic:
 
 # Services, and the Redis commands that are used most.
 
-class Execution:
-    """`runtime.logged_service.Execution`."""
+class OperationRunner:
+    """`runtime.logged_service.OperationRunner`."""
 
     present: tuple[bytes, Context] | None
 
@@ -425,12 +425,12 @@ class DirectCalls:
         stored: array[int],
         budget: array[int],
         begin: Callable[[Context], Request | None],
-        go_on: Callable[[bytes, Context], bytes],
+        slow_path: Callable[[bytes, Context], bytes],
         raised: Callable[[Exception, Context], bytes | None],
     ) -> None: ...
     def execute(self, operation: bytes, context: Context) -> bytes:
         """`ObjectsService.execute`. What is not one call of a known method, on an object that exists, is left to
-        *go_on*."""
+        *slow_path*."""
 
     def learn(self, plans: dict[str, dict[str, Plan]]) -> None:
         """Call these methods from now on, by the names of their classes and their own."""
@@ -455,11 +455,11 @@ class HotCommands:
         largest_reply: int,
         purged: tuple[int, int],
         work: tuple[int, int, int, int, int],
-        go_on: Callable[[bytes, Context, tuple[bytes, int] | None], bytes],
+        slow_path: Callable[[bytes, Context, tuple[bytes, int] | None], bytes],
     ) -> HotCommands:
         """*purged* says how many expired keys are removed with each command; and with each operation, in format 1 of
         the state. *work* is the budget of an operation, and what a command, an argument, an addition and watching an
-        argument cost. *go_on* gets the operations that are not for this part, and what it has begun."""
+        argument cost. *slow_path* gets the operations that are not for this part, and what it has begun."""
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """`RedisService.execute`."""

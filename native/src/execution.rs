@@ -1,4 +1,4 @@
-//! `quorate.runtime.logged_service.Execution`: runs an operation, and notes it before.
+//! `quorate.runtime.logged_service.OperationRunner`: runs an operation, and notes it before.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -11,7 +11,7 @@ use crate::call_log::{self, CallLog};
 use crate::python::{field, Object};
 
 #[pyclass(frozen, module = "quorate_native")]
-pub struct Execution {
+pub struct OperationRunner {
     /// The service's method `execute`.
     execute: Py<PyAny>,
     /// Where the operation is noted, in case that the process dies of it.
@@ -24,11 +24,11 @@ pub struct Execution {
 }
 
 #[pymethods]
-impl Execution {
+impl OperationRunner {
     #[new]
     #[pyo3(signature = (execute, words, on_trouble, calls=None))]
     fn new(execute: Py<PyAny>, words: Option<PyBuffer<u8>>, on_trouble: Py<PyAny>, calls: Option<Py<CallLog>>) -> Self {
-        Execution { execute, words, on_trouble, calls, present: Mutex::new(None) }
+        OperationRunner { execute, words, on_trouble, calls, present: Mutex::new(None) }
     }
 
     fn execute<'py>(&self, operation: Object<'py>, context: Object<'py>) -> PyResult<Object<'py>> {
@@ -70,7 +70,7 @@ impl Execution {
     }
 }
 
-impl Execution {
+impl OperationRunner {
     /// An operation is about to be executed.
     pub fn note(&self, py: Python<'_>, client: &[u8], operation: &[u8]) -> PyResult<()> {
         self.words.as_ref().map_or(Ok(()), |words| words.copy_from_slice(py, &words_of(client, operation)))

@@ -60,7 +60,7 @@ fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<state::table::Table>()?;
     module.add_class::<state::replay::Replay>()?;
     module.add_class::<call_log::CallLog>()?;
-    module.add_class::<execution::Execution>()?;
+    module.add_class::<execution::OperationRunner>()?;
     module.add_class::<objects::DirectCalls>()?;
     module.add_function(wrap_pyfunction!(objects::have_types, module)?)?;
     module.add_class::<redis::Clock>()?;

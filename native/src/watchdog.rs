@@ -93,7 +93,7 @@ fn observe_stop_signals() {
     }
 }
 
-/// `lifetime.begin_anew`.
+/// `lifetime.reexec`.
 fn replace_process(arguments: &[*const c_char], variables: &[*const c_char]) -> ! {
     // SAFETY: both lists end with a null pointer, and their strings outlive this call.
     unsafe {

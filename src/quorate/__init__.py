@@ -50,12 +50,7 @@ if TYPE_CHECKING:
         TooManyKeys,
         WatchTimeout,
     )
-    from quorate.objects.containers import Log, Map, SortedMap
-    from quorate.objects.declaration.classes import migration, reads, replicated
-    from quorate.objects.engine.permissions import allows, keeps
-    from quorate.objects.proxy.idempotency import once
-    from quorate.objects.proxy.opened import aio, call
-    from quorate.objects.surroundings import (
+    from quorate.objects.call_context import (
         call_at,
         call_later,
         caller,
@@ -70,6 +65,11 @@ if TYPE_CHECKING:
         random,
         uuid,
     )
+    from quorate.objects.containers import Log, Map, SortedMap
+    from quorate.objects.declaration.classes import migration, reads, replicated
+    from quorate.objects.engine.permissions import allows, keeps
+    from quorate.objects.proxy.idempotency import once
+    from quorate.objects.proxy.opened import aio, call
     from quorate.proofs.receipt import Receipt
     from quorate.proofs.verification import VerifiedReceipt, verify_receipt
     from quorate.services.store import StoreService
@@ -170,26 +170,26 @@ _MODULES = {
     "TableService": "quorate.services.table",
     "aio": "quorate.objects.proxy.opened",
     "call": "quorate.objects.proxy.opened",
-    "caller": "quorate.objects.surroundings",
-    "caller_owner": "quorate.objects.surroundings",
+    "caller": "quorate.objects.call_context",
+    "caller_owner": "quorate.objects.call_context",
     "allows": "quorate.objects.engine.permissions",
     "keeps": "quorate.objects.engine.permissions",
     "connect": "quorate.client.from_folder",
     "connect_sync": "quorate.client.sync",
-    "next_token": "quorate.objects.surroundings",
-    "now": "quorate.objects.surroundings",
+    "next_token": "quorate.objects.call_context",
+    "now": "quorate.objects.call_context",
     "once": "quorate.objects.proxy.idempotency",
-    "pretend": "quorate.objects.surroundings",
-    "random": "quorate.objects.surroundings",
-    "uuid": "quorate.objects.surroundings",
-    "local_values": "quorate.objects.surroundings",
+    "pretend": "quorate.objects.call_context",
+    "random": "quorate.objects.call_context",
+    "uuid": "quorate.objects.call_context",
+    "local_values": "quorate.objects.call_context",
     "reads": "quorate.objects.declaration.classes",
     "replicated": "quorate.objects.declaration.classes",
-    "call_at": "quorate.objects.surroundings",
-    "call_later": "quorate.objects.surroundings",
-    "cancel_call": "quorate.objects.surroundings",
-    "name_of": "quorate.objects.surroundings",
-    "open_object": "quorate.objects.surroundings",
+    "call_at": "quorate.objects.call_context",
+    "call_later": "quorate.objects.call_context",
+    "cancel_call": "quorate.objects.call_context",
+    "name_of": "quorate.objects.call_context",
+    "open_object": "quorate.objects.call_context",
     "migration": "quorate.objects.declaration.classes",
     "timeout": "quorate.client.timeouts",
     "Receipt": "quorate.proofs.receipt",

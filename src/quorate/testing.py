@@ -97,7 +97,8 @@ class _Service(ObjectsService):
     def __init__(self) -> None:
         self._classes: dict[type, None] = {}
         super().__init__({})
-        self.execute = self.go_on  # type: ignore[method-assign]  # a fast path may start a call twice, and mocks count
+        # a fast path may start a call twice, and mocks count
+        self.execute = self.slow_path  # type: ignore[method-assign]
         self.learn(batteries)
 
     def learn(self, source: type | ModuleType) -> None:

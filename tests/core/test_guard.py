@@ -200,7 +200,7 @@ def test_guard_1_an_os_error_that_the_service_makes_up_stops_nobody(number: int,
         (OSError, lambda: fail_in("quorate.store", OSError(errno.ENOSPC, "no room"))),
     ],
 )
-def test_guard_2_one_replicas_own_trouble_is_no_result(kind: type[Exception], act: Callable[[], None]) -> None:
+def test_guard_2_a_local_failure_is_no_result(kind: type[Exception], act: Callable[[], None]) -> None:
     """It fails in the middle of a batch: what it did before is undone, and done once when there is memory again."""
     is_short = [True]
 

@@ -87,7 +87,7 @@ def counts(service, execute, operations):
 
 def test_classes_count_the_same_without_the_native_extension():
     one, other, operations = objects(), objects(), samples(objects, None, 300)
-    assert list(counts(one, one.execute, operations)) == list(counts(other, other.go_on, operations))
+    assert list(counts(one, one.execute, operations)) == list(counts(other, other.slow_path, operations))
 
 
 @quorate.replicated

@@ -279,7 +279,7 @@ OF_LIVENESS = [
     mutant(
         "a replica without memory has no result",
         "core.execution:note_failure",
-        "raise_own_trouble(error)",
+        "raise_local_failure(error)",
         "pass",
         "defects",
         rule="GUARD-2",

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from quorate.core import execution, reads
-from quorate.core.guard import CallInterrupted, OwnTrouble
+from quorate.core.guard import CallInterrupted, LocalFailure
 from quorate.core.ports import Context
 from quorate.core.replay import Replay, ring_bytes
 from quorate.core.state import Mode
@@ -57,7 +57,7 @@ def test_stuck_4_only_the_operation_is_dropped_and_its_client_is_charged(rules, 
 
 def test_stuck_1_catching_the_interrupt_does_not_help():
     def catch(core):
-        with suppress(OwnTrouble):
+        with suppress(LocalFailure):
             exceed_limit(core)
 
     group = SlowGroup()
@@ -252,7 +252,7 @@ def test_ro_10_an_interrupted_query_has_only_the_reads_of_its_key_ordered_for_a_
 
 def test_an_interrupted_read_is_not_reported_as_an_exception_of_the_service():
     def query(operation, context):
-        raise OwnTrouble("it exceeded call_cpu_ms of 100")
+        raise LocalFailure("it exceeded call_cpu_ms of 100")
 
     group = SlowGroup()
     group.services[0].query = query

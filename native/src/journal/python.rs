@@ -12,7 +12,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use super::record::Record;
-use super::votes::{Extent, Manner, Place};
+use super::votes::{Extent, Location, Manner};
 use super::writer::Journal;
 
 /// `zlib.crc32`, with the processor's instructions for it.
@@ -40,10 +40,10 @@ impl VotesWriter {
         seconds: (f64, f64),
     ) -> PyResult<Self> {
         let (path, new) = paths;
-        let place = Place { path, new, header, room };
+        let location = Location { path, new, header, room };
         let (quick_sync, retry) = (Duration::from_secs_f64(seconds.0), Duration::from_secs_f64(seconds.1));
         let manner = Manner { is_synced, quick_sync, retry };
-        let (journal, thread) = Journal::new(place, manner, read_all(records)?)?;
+        let (journal, thread) = Journal::new(location, manner, read_all(records)?)?;
         Ok(VotesWriter { journal, thread: Mutex::new(Some(thread)) })
     }
 

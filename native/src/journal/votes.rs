@@ -24,7 +24,7 @@ const STALL: Duration = Duration::from_millis(50);
 pub type Extent = (u32, u64, Vec<Stretch>);
 
 /// Where the file is, and how it looks.
-pub struct Place {
+pub struct Location {
     pub path: PathBuf,
     /// The new file, until it takes the place of the old one.
     pub new: PathBuf,
@@ -48,7 +48,7 @@ pub struct Manner {
 /// After an error nobody knows what of the file is on disk, and asking the system again may give a wrong answer. So
 /// `rewrite` writes everything into a new file, with what failed, and that takes the place of the old one.
 pub struct Votes {
-    place: Place,
+    location: Location,
     manner: Manner,
     kept: Kept,
     file: Option<LogFile>,
@@ -57,10 +57,10 @@ pub struct Votes {
 }
 
 impl Votes {
-    pub fn new(place: Place, manner: Manner, records: Vec<Record>) -> Self {
+    pub fn new(location: Location, manner: Manner, records: Vec<Record>) -> Self {
         let mut kept = Kept::default();
         records.into_iter().for_each(|record| kept.apply(record));
-        Votes { place, manner, kept, file: None, quickest_sync: Duration::ZERO }
+        Votes { location, manner, kept, file: None, quickest_sync: Duration::ZERO }
     }
 
     /// Applies and writes the records, and waits for the disk if that is wanted. After an error they are applied, but only
@@ -70,7 +70,7 @@ impl Votes {
             records.into_iter().for_each(|record| self.kept.apply(record));
             return self.rewrite();
         };
-        let data = next_group(&mut self.kept, file, records, self.place.room);
+        let data = next_group(&mut self.kept, file, records, self.location.room);
         let mut result = file.append(&data);
         if self.manner.is_synced {
             let began = Instant::now();
@@ -104,7 +104,7 @@ impl Votes {
     pub fn rewrite(&mut self) -> io::Result<()> {
         self.file = None;
         let file = self.write_new().inspect_err(|_| {
-            let _ = fs::remove_file(&self.place.new); // if that fails too, the next attempt writes over it
+            let _ = fs::remove_file(&self.location.new); // if that fails too, the next attempt writes over it
         })?;
         self.file = Some(file);
         Ok(())
@@ -119,7 +119,8 @@ impl Votes {
     }
 
     fn write_new(&mut self) -> io::Result<LogFile> {
-        let mut file = LogFile::new(&self.place.new, &self.place.header, self.place.room, self.manner.is_synced)?;
+        let mut file =
+            LogFile::new(&self.location.new, &self.location.header, self.location.room, self.manner.is_synced)?;
         let portions = portions(&self.kept);
         file.promise(portions.len() as u64);
         for portion in portions {
@@ -127,8 +128,8 @@ impl Votes {
             file.append(&encode(self.kept.move_on(&portion).into_iter()))?;
         }
         file.sync()?;
-        fs::rename(&self.place.new, &self.place.path)?;
-        File::open(self.place.path.parent().unwrap_or(Path::new(".")))?.sync_all()?;
+        fs::rename(&self.location.new, &self.location.path)?;
+        File::open(self.location.path.parent().unwrap_or(Path::new(".")))?.sync_all()?;
         Ok(file)
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::event::Event;
 use super::record::Record;
-use super::votes::{Extent, Manner, Place, Votes};
+use super::votes::{Extent, Location, Manner, Votes};
 
 /// What nobody waits for is on disk after about this time.
 const LEISURE: Duration = Duration::from_millis(5);
@@ -80,10 +80,10 @@ enum Job {
 
 impl Journal {
     /// Begins with these records. The first commit writes them into a new file.
-    pub fn new(place: Place, manner: Manner, records: Vec<Record>) -> io::Result<(Self, JoinHandle<()>)> {
+    pub fn new(location: Location, manner: Manner, records: Vec<Record>) -> io::Result<(Self, JoinHandle<()>)> {
         let shared = Arc::new(Shared {
             manner,
-            votes: Mutex::new(Votes::new(place, manner, records)),
+            votes: Mutex::new(Votes::new(location, manner, records)),
             desk: Mutex::default(),
             changed: Condvar::new(),
             event: Event::new()?,

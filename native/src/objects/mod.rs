@@ -63,7 +63,7 @@ fn bytes_at<'table>(table: &'table Table, address: Address, key: &[u8]) -> Optio
 #[derive(FromPyObject)]
 struct Request {
     context: Py<PyAny>,
-    surroundings: Py<PyAny>,
+    call_context: Py<PyAny>,
     host: Py<PyAny>,
     prefixes: Vec<Vec<u8>>,
     reply_bytes_max: usize,
@@ -96,11 +96,11 @@ pub struct DirectCalls {
     stored: PyBuffer<u32>,
     budget: Budget,
     begin: Py<PyAny>,
-    go_on: Py<PyAny>,
+    slow_path: Py<PyAny>,
     raised: Py<PyAny>,
     /// `object.__new__`, which makes an object without calling the methods of its class.
     new_object: Py<PyAny>,
-    /// The names of the module `objects.surroundings`.
+    /// The names of the module `objects.call_context`.
     names: Py<PyDict>,
     guard: Guard,
     /// That of the last operation, if it was direct and left the process untouched.
@@ -141,7 +141,7 @@ impl DirectCalls {
         stored: PyBuffer<u32>,
         budget: Object<'_>,
         begin: Py<PyAny>,
-        go_on: Py<PyAny>,
+        slow_path: Py<PyAny>,
         raised: Py<PyAny>,
     ) -> PyResult<Self> {
         let py = budget.py();
@@ -150,10 +150,10 @@ impl DirectCalls {
             stored,
             budget: Budget::of(&budget)?,
             begin,
-            go_on,
+            slow_path,
             raised,
             new_object: py.import("builtins")?.getattr("object")?.getattr("__new__")?.unbind(),
-            names: py.import("quorate.objects.surroundings")?.dict().unbind(),
+            names: py.import("quorate.objects.call_context")?.dict().unbind(),
             guard: Guard::new(py)?,
             request: Mutex::default(),
             plans: Mutex::default(),
@@ -168,13 +168,13 @@ impl DirectCalls {
     fn execute<'py>(&self, operation: Object<'py>, context: Object<'py>) -> PyResult<Object<'py>> {
         match self.call_directly(&operation, &context)? {
             Some(answer) => Ok(answer),
-            None => self.go_on.bind(operation.py()).call1((operation, context)),
+            None => self.slow_path.bind(operation.py()).call1((operation, context)),
         }
     }
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         if let Ok(Some(request)) = self.request.try_lock().as_deref() {
-            visit.call(&request.surroundings)?;
+            visit.call(&request.call_context)?;
             visit.call(&request.host)?;
             visit.call(&request.refuse_changes)?;
         }
@@ -183,7 +183,7 @@ impl DirectCalls {
         }
         visit.call(&self.begin)?;
         visit.call(&self.raised)?;
-        visit.call(&self.go_on)
+        visit.call(&self.slow_path)
     }
 }
 
@@ -210,14 +210,14 @@ impl DirectCalls {
             return Ok(None);
         }
 
-        let outer = self.surround(request.surroundings.bind(py))?;
+        let outer = self.set_call_context(request.call_context.bind(py))?;
         let prepared = self.prepare(py, plan, &key, &before, &call);
         let outcome = prepared.as_ref().map(|prepared| self.run(plan, &request, prepared));
         if prepared.is_none() {
             // Undo what a validator has done to the process. Python runs it again, and reports that.
             let _ = request.refuse_changes.call0(py);
         }
-        self.surround(&outer)?;
+        self.set_call_context(&outer)?;
         if get!(request.host.bind(py), was_needed).is_truthy()? {
             plan.is_given_up.store(true, Ordering::Relaxed);
             return Ok(None);
@@ -275,11 +275,11 @@ impl DirectCalls {
         self.stored.copy_from_slice(py, &[stored[0].wrapping_add(checksums)])
     }
 
-    /// `surroundings.surround`.
-    fn surround<'py>(&self, surroundings: &Object<'py>) -> PyResult<Object<'py>> {
-        let (names, present) = (self.names.bind(surroundings.py()), intern!(surroundings.py(), "_present"));
+    /// `call_context.set_call_context`.
+    fn set_call_context<'py>(&self, call_context: &Object<'py>) -> PyResult<Object<'py>> {
+        let (names, present) = (self.names.bind(call_context.py()), intern!(call_context.py(), "_present"));
         let before = names.as_any().get_item(present)?;
-        names.set_item(present, surroundings)?;
+        names.set_item(present, call_context)?;
         Ok(before)
     }
 

@@ -56,7 +56,7 @@ pub struct HotCommands {
     /// Pieces of operations and replies that are too long for one message.
     pieces: Py<Table>,
     /// Executes an operation in Python, or what is left of it.
-    go_on: Py<PyAny>,
+    slow_path: Py<PyAny>,
     /// What `execute_all` has begun of the operation that `execute` gets next.
     begun: Mutex<Option<Begun>>,
 }
@@ -81,7 +81,7 @@ impl HotCommands {
         largest_reply: usize,
         purged: (usize, usize),
         work: (u64, u64, u64, u64, u64),
-        go_on: Py<PyAny>,
+        slow_path: Py<PyAny>,
     ) -> PyResult<Self> {
         let databases = keyspace.getattr("databases")?.cast_into::<PyList>()?;
         let known = databases.iter().map(|database| {
@@ -108,7 +108,7 @@ impl HotCommands {
             request_budget: Budget::of(&keyspace.getattr("work")?.getattr("request_budget")?)?,
             classes: Classes::new(keyspace.py())?,
             pieces: keyspace.getattr("pieces")?.getattr("table")?.cast_into()?.unbind(),
-            go_on,
+            slow_path,
             begun: Mutex::new(None),
         })
     }
@@ -117,7 +117,7 @@ impl HotCommands {
     fn execute<'py>(&self, operation: Object<'py>, context: Object<'py>) -> PyResult<Object<'py>> {
         match self.begin(&operation, &context)? {
             Some((replies, -1)) => Ok(replies.into_any()),
-            begun => self.go_on.bind(operation.py()).call1((operation, context, begun)),
+            begun => self.slow_path.bind(operation.py()).call1((operation, context, begun)),
         }
     }
 
@@ -169,7 +169,7 @@ impl HotCommands {
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         visit.call(&self.keyspace)?;
         visit.call(&self.schedule)?;
-        visit.call(&self.go_on)
+        visit.call(&self.slow_path)
     }
 }
 

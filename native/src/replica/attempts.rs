@@ -85,9 +85,9 @@ impl Attempts {
     }
 
     /// Whether a batch is executed only once it is decided.
-    pub fn are_wary(&self, py: Python<'_>, number: u64) -> PyResult<bool> {
+    pub fn are_backing_off(&self, py: Python<'_>, number: u64) -> PyResult<bool> {
         match self {
-            Attempts::Watchful(attempts) => call!(attempts.bind(py), is_wary, number).is_truthy(),
+            Attempts::Watchful(attempts) => call!(attempts.bind(py), is_backing_off, number).is_truthy(),
             _ => Ok(false),
         }
     }

@@ -13,7 +13,7 @@ use super::attempts::NOWHERE;
 use super::batch::{Batch, Request};
 use super::effects::{Effect, Trace};
 use super::meter::Kind;
-use super::state::{AgreedTime, Answered, Execution, Phase, Results, Tentative, TIME_MAX};
+use super::state::{AgreedTime, Answered, ExecutedRequest, Phase, Results, Tentative, TIME_MAX};
 use super::{Grant, Replica, Turn};
 use crate::clocks;
 use crate::python::{get, set, Object};
@@ -146,7 +146,7 @@ impl Replica {
         }
         let digest = self.known_slot(number).digest.expect("what is prepared has a digest");
         let Some(batch) = self.batch(py, &digest)? else { return Ok(false) };
-        if !self.may_be_undone(number, &batch) || self.state.attempts.are_wary(py, number)? {
+        if !self.may_be_undone(number, &batch) || self.state.attempts.are_backing_off(py, number)? {
             return Ok(false);
         }
         if !self.is_ordinary(py, number, &batch)? {
@@ -186,7 +186,7 @@ impl Replica {
     }
 
     /// `execution.try_batch`, for an ordinary batch. None: it was not executed, and Python has to go on.
-    fn try_batch(&mut self, py: Python<'_>, number: u64, batch: &Batch) -> Turn<Option<Vec<Execution>>> {
+    fn try_batch(&mut self, py: Python<'_>, number: u64, batch: &Batch) -> Turn<Option<Vec<ExecutedRequest>>> {
         if !self.state.attempts.begin(py, number, &batch.digest)? {
             return Ok(None);
         }
@@ -213,7 +213,7 @@ impl Replica {
                 self.python.known.go_back.bind(py).call1((&self.python.objects.core,))?;
                 Ok(None)
             }
-            Err(error) if error.is_instance(py, self.python.known.own_trouble.bind(py)) => {
+            Err(error) if error.is_instance(py, self.python.known.local_failure.bind(py)) => {
                 self.give_back(py)?;
                 let batch = self.python.batch_in_python(py, &PyDict::new(py), batch)?;
                 self.python.known.give_up.bind(py).call1((
@@ -279,7 +279,7 @@ impl Replica {
     }
 
     /// `execution.run_requests`.
-    fn run_requests(&mut self, py: Python<'_>, number: u64, batch: &Batch) -> PyResult<Vec<Execution>> {
+    fn run_requests(&mut self, py: Python<'_>, number: u64, batch: &Batch) -> PyResult<Vec<ExecutedRequest>> {
         self.state.time = self.time_after(batch.time as i64);
         let seed = Sha256::new().chain_update(self.state.seed).chain_update(number.to_be_bytes());
         self.state.seed = seed.chain_update(batch.digest).finalize().into();
@@ -362,7 +362,7 @@ impl Replica {
     }
 
     /// `execution.execute_request`, for an ordinary one.
-    fn execute_request(&mut self, py: Python<'_>, number: u64, request: &Request) -> PyResult<Execution> {
+    fn execute_request(&mut self, py: Python<'_>, number: u64, request: &Request) -> PyResult<ExecutedRequest> {
         let grant = self.grant(py, &request.client)?.expect("the request is an ordinary one");
         let results = Arc::new(self.execute_operations(py, number, request, &grant)?);
         let digest = (self.state.state_format > 1 && results.size > KEPT_BYTES_MAX).then(|| reply_digest(&results));
@@ -379,7 +379,7 @@ impl Replica {
                 self.give_back_answered(py)?;
             }
         }
-        Ok(Execution { is_new: true, outcome: EXECUTED, results })
+        Ok(ExecutedRequest { is_new: true, outcome: EXECUTED, results })
     }
 
     /// The loop of `execution.run`: the results of the operations.
@@ -410,7 +410,7 @@ impl Replica {
                         !ends(&results)
                     });
                 if let Err(error) = executed {
-                    return Err(self.own_trouble(py, error)?); // the replica goes back to the state before the batch
+                    return Err(self.local_failure(py, error)?); // the replica goes back to the state before the batch
                 }
                 place += done;
                 if place == operations.len() || ends(&results) {
@@ -446,9 +446,9 @@ impl Replica {
         }
     }
 
-    /// What `guard.raise_own_trouble` raises for an error of this replica alone.
-    fn own_trouble(&self, py: Python<'_>, error: PyErr) -> PyResult<PyErr> {
-        Ok(PyErr::from_value(self.python.known.own_trouble.bind(py).call1((error.to_string(),))?))
+    /// What `guard.raise_local_failure` raises for an error of this replica alone.
+    fn local_failure(&self, py: Python<'_>, error: PyErr) -> PyResult<PyErr> {
+        Ok(PyErr::from_value(self.python.known.local_failure.bind(py).call1((error.to_string(),))?))
     }
 
     /// `execution.execute_operation`: the result; None if the service raised, or returned something else than bytes.
@@ -470,7 +470,13 @@ impl Replica {
     }
 
     /// `execution.answer`, for a batch that was executed just now.
-    fn answer(&mut self, py: Python<'_>, batch: &Batch, executions: &[Execution], is_tentative: bool) -> PyResult<()> {
+    fn answer(
+        &mut self,
+        py: Python<'_>,
+        batch: &Batch,
+        executions: &[ExecutedRequest],
+        is_tentative: bool,
+    ) -> PyResult<()> {
         let (view, count, own) = (self.state.view, self.python.settings.replica_count, self.python.settings.replica);
         for (request, execution) in batch.requests.iter().zip(executions) {
             let results = &execution.results;
@@ -502,7 +508,7 @@ impl Replica {
     }
 
     /// `execution.finish`, for a batch with requests: it is executed for good.
-    fn finish(&mut self, py: Python<'_>, number: u64, batch: &Batch, executions: &[Execution]) -> Turn<()> {
+    fn finish(&mut self, py: Python<'_>, number: u64, batch: &Batch, executions: &[ExecutedRequest]) -> Turn<()> {
         self.state.last_executed = number;
         if let Some(batch) = self.state.log.batch_of_python(py, &batch.digest)? {
             set!(batch, decoded, py.None());
@@ -516,7 +522,7 @@ impl Replica {
         }
         self.state.waiting_is_changed = true;
         if self.python.settings.is_tracing {
-            let outcome = |execution: &Execution| if execution.is_new { execution.outcome as i64 } else { -1 };
+            let outcome = |execution: &ExecutedRequest| if execution.is_new { execution.outcome as i64 } else { -1 };
             let outcomes = batch.requests.iter().zip(executions);
             let requests =
                 outcomes.map(|(one, execution)| (one.client, one.session, one.timestamp, outcome(execution)));

@@ -5,7 +5,7 @@ use pyo3::types::{PyBytes, PyList, PyTuple};
 
 use super::meter::Meter;
 use super::waiting::Limits;
-use crate::execution::Execution;
+use crate::execution::OperationRunner;
 use crate::headroom::{Budget, Flag, Headroom};
 use crate::python::{dict, get, number, Object};
 use crate::redis::HotCommands;
@@ -37,7 +37,7 @@ known! {
     decode: "quorate.messages.codec" decode,
     encode: "msgspec.msgpack" encode,
     execute_ready: "quorate.core.execution" execute_ready,
-    execution: "quorate.core.state" Execution,
+    execution: "quorate.core.state" ExecutedRequest,
     fill_interval: "quorate.core.normal_case" fill_interval,
     give_up: "quorate.core.execution" give_up,
     go_back: "quorate.core.execution" go_back,
@@ -57,7 +57,7 @@ known! {
     open_batch: "quorate.core.log" OpenBatch,
     order_tick: "quorate.core.replica" order_tick,
     ordered: "quorate.core.state" Ordered,
-    own_trouble: "quorate.core.guard" OwnTrouble,
+    local_failure: "quorate.core.guard" LocalFailure,
     parked: "quorate.core.log" Parked,
     past_batch: "quorate.core.log" PastBatch,
     persist: "quorate.core.effects" Persist,
@@ -134,7 +134,7 @@ pub struct Objects {
     /// The compiled commands of the service, if it has some.
     pub commands: Option<Py<HotCommands>>,
     /// What notes an operation before it is executed, if it is compiled.
-    pub execution: Option<Py<Execution>>,
+    pub execution: Option<Py<OperationRunner>>,
     pub headroom: Headroom,
     pub budget: Option<Budget>,
     /// `Tracker.was_written`. The service sets it only if it has a tracker.

@@ -4,7 +4,7 @@
 use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 
-use super::state::Execution;
+use super::state::ExecutedRequest;
 use crate::call_log::CallLog;
 use crate::failure::has_failed;
 use crate::python::{get, Object};
@@ -53,7 +53,7 @@ impl Replay {
     }
 
     /// `Replay.note`, for a batch of ordinary requests above `until`.
-    pub fn note(&self, py: Python<'_>, number: u64, seed: &Digest, executions: &[Execution]) {
+    pub fn note(&self, py: Python<'_>, number: u64, seed: &Digest, executions: &[ExecutedRequest]) {
         if has_failed() {
             return; // these results may be wrong, and are never answered
         }

@@ -114,8 +114,8 @@ pub struct Interval {
     pub filled_until: u64,
 }
 
-/// `state.Execution`.
-pub struct Execution {
+/// `state.ExecutedRequest`.
+pub struct ExecutedRequest {
     pub is_new: bool,
     pub outcome: u64,
     pub results: Arc<Results>,
@@ -126,7 +126,7 @@ pub struct Tentative {
     pub number: u64,
     pub batch: Arc<Batch>,
     pub view: u64,
-    pub executions: Vec<Execution>,
+    pub executions: Vec<ExecutedRequest>,
     /// The same in Python, if it comes from there.
     pub python: Option<Py<PyAny>>,
 }

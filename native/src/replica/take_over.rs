@@ -16,8 +16,8 @@ use super::ordered::Ordered;
 use super::places::{Places, Turn};
 use super::replay::Replay;
 use super::state::{
-    AgreedTime, Execution, Interval, Log, Pace, Parked, Phase, Reach, Results, Sample, Slot, State, Tentative, Timed,
-    Timers, Votes, TIME_MAX,
+    AgreedTime, ExecutedRequest, Interval, Log, Pace, Parked, Phase, Reach, Results, Sample, Slot, State, Tentative,
+    Timed, Timers, Votes, TIME_MAX,
 };
 use super::waiting::{LargeRequests, WaitingRequests};
 use super::Replica;
@@ -256,7 +256,7 @@ impl Replica {
             let mut executions = Vec::new();
             for execution in field(&tentative, 3)?.cast::<PyList>()?.iter() {
                 let verdict = field(&execution, 1)?;
-                executions.push(Execution {
+                executions.push(ExecutedRequest {
                     is_new: field(&verdict, 0)?.extract()?,
                     outcome: field(&verdict, 1)?.extract()?,
                     results: Arc::new(Results { written: Bytes::new(), size: 0 }), // they were told already

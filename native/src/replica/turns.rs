@@ -212,7 +212,7 @@ impl Turns {
             Ok(None) => self.send(slf).and_then(|()| self.settle_accounts(py, began)),
             Ok(Some(left)) => {
                 let arguments = (left.frames, left.users, began);
-                self.driver.bind(py).call_method1(intern!(py, "go_on"), arguments).map(|_| ())
+                self.driver.bind(py).call_method1(intern!(py, "finish_turn"), arguments).map(|_| ())
             }
             Err(error) => {
                 self.call(py, "stop")?; // nothing may be concluded from a state in which a rule is broken
@@ -299,7 +299,7 @@ impl Turns {
         Ok((records, others))
     }
 
-    /// `Outlet.perform`.
+    /// `Driver.perform`.
     fn carry_out(
         &self,
         py: Python<'_>,
@@ -354,7 +354,7 @@ impl Turns {
         }
     }
 
-    /// `Outlet.release`: in their order, as a NEW-KEY has to leave before what is sealed with the new keys.
+    /// `Driver.release`: in their order, as a NEW-KEY has to leave before what is sealed with the new keys.
     fn release(&self, py: Python<'_>, effects: Vec<Effect>) -> PyResult<()> {
         let has_strays = self.has_strays(py)?;
         let (mut left, mut dropped): (Vec<Object<'_>>, usize) = (Vec::new(), 0);

@@ -24,11 +24,11 @@ from quorate.core import checkpoints, execution, reconfiguration
 from quorate.core.access import AccessTable
 from quorate.core.agreed_time import AgreedTime
 from quorate.core.context import Core
-from quorate.core.guard import OwnTrouble, Skipping
+from quorate.core.guard import LocalFailure, Skipping
 from quorate.core.log import OpenBatch, open_batch
 from quorate.core.ports import Context, Service
 from quorate.core.replay import Replay, ring_bytes
-from quorate.core.state import Execution, Frozen
+from quorate.core.state import ExecutedRequest, Frozen
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, NotReady
 from quorate.messages.access import Grant
@@ -185,7 +185,7 @@ class Executor:
 
     def step(
         self, batch: OpenBatch, skips: Skipping, execute: Callable[[bytes, Context], bytes] | None = None
-    ) -> list[Execution]:
+    ) -> list[ExecutedRequest]:
         """Execute the next batch. A debugger passes *execute* to replace the service's method from now on."""
         if (transition := reconfiguration.due_transition(self._core)) is not None:
             self._reconfigure(transition)
@@ -203,7 +203,7 @@ class Executor:
         """A client's name and organisation, even if it is revoked."""
         return self._core.tables.access.find(client)
 
-    def _finish(self, number: int, batch: OpenBatch, executions: list[Execution]) -> None:
+    def _finish(self, number: int, batch: OpenBatch, executions: list[ExecutedRequest]) -> None:
         execution.finish(self._core, number, batch, executions)
         self._complete_checkpoint()
         self._core.outbox.clear()
@@ -211,11 +211,11 @@ class Executor:
     def _notes_of(self, tail: Tail) -> list[_Notes]:
         return [_Notes(ring, self._core.settings.window, self._core.replay.stored) for ring in tail.notes if ring]
 
-    def _run(self, number: int, batch: OpenBatch, remedy: str) -> list[Execution]:
+    def _run(self, number: int, batch: OpenBatch, remedy: str) -> list[ExecutedRequest]:
         try:
             with logging_as_in_a_replica():
                 return execution.run_batch(self._core, number, batch)
-        except OwnTrouble as error:
+        except LocalFailure as error:
             # The replicas had what is missing here, so they may have answered this batch.
             is_missing = isinstance(error.__cause__, NotReady)
             remedy = self._remedy_for_missing() if is_missing else remedy

@@ -36,12 +36,12 @@ from quorate.batteries.blocking import (
     without_last_parameter,
 )
 from quorate.client.steps import Steps
+from quorate.objects.call_context import time_offset
 from quorate.objects.coordination import leases
 from quorate.objects.coordination.deliveries import Delivering, has_expired, refuse_undeliverable
 from quorate.objects.coordination.lock_queues import leave_queue, waiters_ahead
 from quorate.objects.declaration.classes import Token
 from quorate.objects.proxy.opened import AsStored, method_of, watched_as, without_types
-from quorate.objects.surroundings import time_offset
 from quorate.objects.wire.calls import stands_for
 
 K = TypeVar("K")

@@ -113,7 +113,7 @@ class Hooks:
     compiled: object
     """Native Redis commands. They bypass `execute`, so a wrapper that must see every operation clears this field."""
     execution: object
-    """The native `runtime.logged_service.Execution`, which records the native Redis commands in case the process
+    """The native `runtime.logged_service.OperationRunner`, which records the native Redis commands in case the process
     dies."""
 
 

@@ -23,14 +23,14 @@ from quorate.core import checkpoints, epochs, guard, penalties, reconfiguration,
 from quorate.core.context import Core
 from quorate.core.disk_table import DiskReport
 from quorate.core.effects import CloseLinks
-from quorate.core.guard import raise_if_interrupted, raise_own_trouble
+from quorate.core.guard import raise_if_interrupted, raise_local_failure
 from quorate.core.log import OpenBatch, Phase
 from quorate.core.meter import REQUEST
 from quorate.core.normal_case import answer_executed
 from quorate.core.ports import Context
 from quorate.core.replay import OtherResults
 from quorate.core.replies import send_reply
-from quorate.core.state import Execution, Mode, Tentative
+from quorate.core.state import ExecutedRequest, Mode, Tentative
 from quorate.core.suspicion import slow_primary, watch
 from quorate.core.tables import ReplicatedTables, Results, Verdict
 from quorate.errors import InvariantViolation, require
@@ -90,7 +90,7 @@ def execute_tentatively(core: Core) -> bool:
         return False
     if core.mode is not Mode.NORMAL or (core.tentative and core.tentative[-1].view != core.view):
         return False
-    if not core.settings.tentative_execution or core.guard.attempts.is_wary(sequence_number):
+    if not core.settings.tentative_execution or core.guard.attempts.is_backing_off(sequence_number):
         return False
     batch = core.log.batch(slot.digest)
     if batch is None or not may_be_undone(core, sequence_number, batch):
@@ -161,7 +161,7 @@ def repeat_since(core: Core, first: int) -> None:
         batch.decoded = None
 
 
-def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execution] | None:
+def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[ExecutedRequest] | None:
     """Execute a batch and return its executions, or return None and leave the state unchanged.
 
     None means that the batch is blocked (GUARD-4), that the service failed for a reason local to this replica
@@ -176,7 +176,7 @@ def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
     try:
         executions = run_batch(core, sequence_number, batch)
         raise_if_skipped(core, sequence_number, batch.digest, skip)
-    except guard.OwnTrouble as error:
+    except guard.LocalFailure as error:
         give_up(core, sequence_number, batch, error)
         return None
     core.guard.attempts.end(True)
@@ -190,13 +190,13 @@ def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
 
 
 def raise_if_skipped(core: Core, sequence_number: int, digest: bytes, before: Skip = False) -> None:
-    """GUARD-4: raise OwnTrouble if an operator skipped the batch while it was running, or if it was interrupted.
+    """GUARD-4: raise LocalFailure if an operator skipped the batch while it was running, or if it was interrupted.
 
     It must be undone before any reply, because a replay would skip it, as do replicas killed during it.
     """
     raise_if_interrupted(core, sequence_number)
     if core.guard.attempts.is_skipped(sequence_number, digest) != before:
-        raise guard.OwnTrouble("an operator had it skipped while it ran, so it is undone")
+        raise guard.LocalFailure("an operator had it skipped while it ran, so it is undone")
 
 
 def stop_at(core: Core, sequence_number: int, batch: OpenBatch, reason: str) -> None:
@@ -228,7 +228,7 @@ def give_up(core: Core, sequence_number: int, batch: OpenBatch, error: Exception
     go_back(core)
 
 
-def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execution]:
+def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[ExecutedRequest]:
     """Run a batch, without what is skipped (EXEC-2, GUARD-4, GUARD-5)."""
     skip = core.guard.attempts.is_skipped(sequence_number, batch.digest)
     core.guard.is_skipping, core.guard.dropped = (skip, ()) if isinstance(skip, bool) else (False, skip)
@@ -246,7 +246,7 @@ def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
         core.replay.end()
 
 
-def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execution]:
+def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[ExecutedRequest]:
     """Advance the agreed time and the seed, run the service's tick if it is due, then run each request."""
     core.tables.advance(batch.time, sequence_number, batch.digest)
     core.reads.promised = max(core.reads.promised, sequence_number)
@@ -272,7 +272,7 @@ def positioned(core: Core, batch: OpenBatch) -> Iterator[tuple[int, Request]]:
         core.guard.first_position += len(request.operations)
 
 
-def answer(core: Core, executions: list[Execution]) -> None:
+def answer(core: Core, executions: list[ExecutedRequest]) -> None:
     """Send the replies for an executed batch. Denied requests, recovery requests and a session's stale requests get
     none."""
     for request, verdict, _, recovery in executions:
@@ -281,7 +281,7 @@ def answer(core: Core, executions: list[Execution]) -> None:
             send_reply(core, request, verdict.outcome, verdict.results, is_first=verdict.is_new)
 
 
-def finish(core: Core, sequence_number: int, batch: OpenBatch, executions: list[Execution]) -> None:
+def finish(core: Core, sequence_number: int, batch: OpenBatch, executions: list[ExecutedRequest]) -> None:
     """Finalise a committed batch: advance `last_executed`, apply its side effects, and checkpoint if due."""
     core.last_executed = sequence_number
     batch.decoded = None
@@ -320,7 +320,9 @@ def shut_out(core: Core, client: bytes) -> None:
     core.note("client-revoked", client=client.hex(), sequence_number=core.tables.access.revoked_at(client))
 
 
-def execute_request(core: Core, request: Request, sequence_number: int, index: int, request_digest: bytes) -> Execution:
+def execute_request(
+    core: Core, request: Request, sequence_number: int, index: int, request_digest: bytes
+) -> ExecutedRequest:
     """Check the request at *index* against the client table, and run it if it is new (EXEC-2)."""
     if (report := core.tables.disk_report(request)) is not None:
         return record_disk_report(core, request, report, sequence_number)
@@ -328,7 +330,7 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
         return recover(core, request, sequence_number)
     if core.tables.members.readiness(request.client) is not None:
         is_new = core.tables.members.note_ready(request, sequence_number, core.tables.time)
-        return Execution(request, Verdict(is_new, Outcome.DENIED, ()))  # a newcomer gets no reply
+        return ExecutedRequest(request, Verdict(is_new, Outcome.DENIED, ()))  # a newcomer gets no reply
     if request.session == 0 and request.operations:
         time, readers = core.tables.time, core.tables.access.readers()
         verdict, revoked = core.tables.change_access(request, sequence_number, core.settings.reply_bytes_max)
@@ -337,9 +339,9 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
         restrict_readers(core, core.tables.access.readers() - readers)
         if verdict.is_new and verdict.outcome == Outcome.EXECUTED:
             core.awaits.invalidate()  # answers depend on permissions, the state format and the time offset
-        return Execution(request, verdict, tuple(revoked))
+        return ExecutedRequest(request, verdict, tuple(revoked))
     if request.session == 0:
-        return Execution(request, core.tables.open_session(request, sequence_number, index))
+        return ExecutedRequest(request, core.tables.open_session(request, sequence_number, index))
     verdict = core.tables.judge(request)
     if verdict.is_new:
         began = core.meter.now()
@@ -349,7 +351,7 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
             core.large_results.put(request, digest, results)
         core.meter.charge(request.client, REQUEST, request.session, len(results), began)
         verdict = Verdict(True, outcome, results)
-    return Execution(request, verdict)
+    return ExecutedRequest(request, verdict)
 
 
 def restrict_readers(core: Core, added: set[bytes]) -> None:
@@ -359,7 +361,7 @@ def restrict_readers(core: Core, added: set[bytes]) -> None:
             guard.call_hook(core, "reader_added", core.hooks.reader_added, key, may_skip=False)
 
 
-def record_disk_report(core: Core, request: Request, report: DiskReport, sequence_number: int) -> Execution:
+def record_disk_report(core: Core, request: Request, report: DiskReport, sequence_number: int) -> ExecutedRequest:
     """Apply a replica's disk report (SPACE-1, SPACE-5).
 
     It gets no reply, and does not count as progress, since a faulty primary can make any number of them.
@@ -369,15 +371,15 @@ def record_disk_report(core: Core, request: Request, report: DiskReport, sequenc
     disks.execute(request, report, sequence_number)
     if disks.capacity is not None and disks.capacity != before:
         guard.call_hook(core, "fit_to_disks", core.hooks.fit_to_disks, disks.capacity)
-    return Execution(request, Verdict(False, Outcome.DENIED, ()))
+    return ExecutedRequest(request, Verdict(False, Outcome.DENIED, ()))
 
 
-def recover(core: Core, request: Request, sequence_number: int) -> Execution:
+def recover(core: Core, request: Request, sequence_number: int) -> ExecutedRequest:
     """Execute a replica's request to recover. There is no reply: the replica executes this itself."""
     row = core.tables.recoveries.execute(request, sequence_number, core.tables.time)
     if row is None:
-        return Execution(request, Verdict(False, Outcome.DENIED, ()))
-    return Execution(request, Verdict(True, Outcome.EXECUTED, ()), recovery=row)
+        return ExecutedRequest(request, Verdict(False, Outcome.DENIED, ()))
+    return ExecutedRequest(request, Verdict(True, Outcome.EXECUTED, ()), recovery=row)
 
 
 def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Results]:
@@ -505,8 +507,8 @@ def execute_operation(core: Core, operation: bytes, context: Context, position: 
 
 
 def note_failure(core: Core, error: Exception, context: Context) -> None:
-    """Record a service exception as an incident, or raise OwnTrouble if it may be local to this replica."""
-    raise_own_trouble(error)
+    """Record a service exception as an incident, or raise LocalFailure if it may be local to this replica."""
+    raise_local_failure(error)
     core.refuse("SERVICE", f"raised {type(error).__name__}", context.client.hex()[:8])
 
 
@@ -526,6 +528,6 @@ def only_reads(core: Core, operation: bytes) -> bool:
             return bool(in_format(operation, core.tables.state_format))
         return bool(core.service.only_reads(operation))
     except Exception as error:  # noqa: BLE001 - as in `execute_operation`
-        raise_own_trouble(error)
+        raise_local_failure(error)
         core.refuse("SERVICE", f"raised {type(error).__name__}", "only_reads")
         return False

@@ -68,11 +68,11 @@ FULL: Final = frozenset(
 errors, such as a missing file, are expected to be the same at all replicas."""
 
 
-class OwnTrouble(Exception):
+class LocalFailure(Exception):
     """A service failure that may be local to this replica (GUARD-2)."""
 
 
-class CallInterrupted(OwnTrouble):
+class CallInterrupted(LocalFailure):
     """The runtime has interrupted the service (GUARD-8)."""
 
 
@@ -80,7 +80,7 @@ class Attempts(Protocol):
     """A crash-surviving record of which batch is being executed (GUARD-4)."""
 
     position: memoryview
-    """One integer: the position of the running operation, or NOWHERE. It stays set if that raises OwnTrouble."""
+    """One integer: the position of the running operation, or NOWHERE. It stays set if that raises LocalFailure."""
     stuck: tuple[StuckRecord, ...]
     """The operations that this replica could not finish, oldest first (STUCK-1)."""
     stable: int
@@ -107,7 +107,7 @@ class Attempts(Protocol):
     def is_skipped(self, sequence_number: int, digest: bytes) -> Skip:
         """Whether this batch is skipped, or which of its operations are."""
 
-    def is_wary(self, sequence_number: int) -> bool:
+    def is_backing_off(self, sequence_number: int) -> bool:
         """Whether tentative execution is disabled at this number because of a recent crash.
 
         Crashes are counted per batch, and each view may propose a different batch for the number.
@@ -148,7 +148,7 @@ class NoAttempts:
         """Return False: no batch is skipped."""
         return False
 
-    def is_wary(self, sequence_number: int) -> bool:
+    def is_backing_off(self, sequence_number: int) -> bool:
         """Return False: tentative execution is never disabled."""
         return False
 
@@ -273,10 +273,10 @@ class Guard:
 
 
 def raise_if_interrupted(core: Core, sequence_number: int) -> None:
-    """Raise OwnTrouble if the runtime wants this batch to end."""
+    """Raise LocalFailure if the runtime wants this batch to end."""
     if core.guard.is_interrupted(sequence_number):
         assert core.guard.interruption is not None
-        raise OwnTrouble(core.guard.interruption.cause)
+        raise LocalFailure(core.guard.interruption.cause)
 
 
 def waiting_record(attempts: Attempts, sequence_number: int, digest: bytes) -> StuckRecord | None:
@@ -322,13 +322,13 @@ def _foresee(core: Core) -> None:
         core.guard.batch = None
 
 
-def raise_own_trouble(error: Exception) -> None:
-    """GUARD-2: raise OwnTrouble if the error may be local to this replica."""
-    if isinstance(error, OwnTrouble):
+def raise_local_failure(error: Exception) -> None:
+    """GUARD-2: raise LocalFailure if the error may be local to this replica."""
+    if isinstance(error, LocalFailure):
         raise error
     is_full = isinstance(error, OSError) and error.errno in FULL and _is_of_system(error)
     if is_full or isinstance(error, MemoryError | NotReady):
-        raise OwnTrouble(f"{type(error).__name__}: {error}".removesuffix(": ")) from error
+        raise LocalFailure(f"{type(error).__name__}: {error}".removesuffix(": ")) from error
 
 
 def needs_restart(error: BaseException) -> bool:
@@ -352,7 +352,7 @@ def tick(core: Core, context: Context) -> None:
         if run is not None:
             run(context)
     except Exception as error:  # noqa: BLE001 - as in `requests.execute_operation`
-        raise_own_trouble(error)
+        raise_local_failure(error)
         core.refuse("SERVICE", f"raised {type(error).__name__}", "tick")
         core.guard.tick_rests_until = core.now + FIRST_PAUSE
     finally:
@@ -379,7 +379,7 @@ def call_hook(
     try:
         return None if hook is None or (may_skip and core.guard.is_skipping) else hook(argument)
     except Exception as error:  # noqa: BLE001 - GUARD-1
-        raise_own_trouble(error)
+        raise_local_failure(error)
         core.refuse("SERVICE", f"raised {type(error).__name__}", name)
         return None
 

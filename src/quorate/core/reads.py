@@ -24,7 +24,7 @@ from typing import Final
 from quorate.core import admission
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.execution import is_suspended, only_reads
-from quorate.core.guard import OwnTrouble, needs_restart
+from quorate.core.guard import LocalFailure, needs_restart
 from quorate.core.meter import READ
 from quorate.core.ports import Context, Opened
 from quorate.core.waiting import WaitingRead
@@ -171,7 +171,7 @@ def note_failure(core: Core, error: Exception, client: bytes) -> None:
         core.guard.restart_cause = f"a read of client {client.hex()[:8]} did not finish: {why}"
         core.reads.declined_until.pop(client, None)
         core.reads.declined_until[client] = 0  # the next process knows the cost
-    if isinstance(error, OwnTrouble):
+    if isinstance(error, LocalFailure):
         core.refuse("SERVICE", "could not finish a read, so it is ordered; the log has the cause", "query")
     else:
         core.refuse("SERVICE", f"raised {type(error).__name__}", "query")

@@ -32,7 +32,7 @@ import msgspec
 
 if TYPE_CHECKING:
     from quorate.contract.call_log import CallLog
-    from quorate.core.state import Execution
+    from quorate.core.state import ExecutedRequest
 
 _NOTE: Final = Struct("<Q16sI")
 _SEALED: Final = Struct(f"<{_NOTE.size}sI")
@@ -69,7 +69,7 @@ def repair_ring(ring: memoryview, earlier: bytes) -> None:
             ring[place] = earlier[place]
 
 
-def _encoded(executions: Iterable[Execution]) -> list[bytes]:
+def _encoded(executions: Iterable[ExecutedRequest]) -> list[bytes]:
     return [_encode((execution.verdict.outcome, execution.verdict.results)) for execution in executions]
 
 
@@ -127,14 +127,14 @@ class Replay:
         number, seed, checksum = _NOTE.unpack(note)
         return (seed, checksum) if number == sequence_number and crc32(note) == seal else None
 
-    def compare(self, sequence_number: int, seed: bytes, executions: Iterable[Execution]) -> None:
+    def compare(self, sequence_number: int, seed: bytes, executions: Iterable[ExecutedRequest]) -> None:
         """DISK-7: raise OtherResults if a batch that a rollback has repeated contradicts its checksum."""
         noted = self.noted(sequence_number)
         checksum = _checksum(_encoded(executions), 0 if self.stored is None else self.stored[0])
         if noted is not None and seed.startswith(noted[0]) and noted[1] != checksum:
             raise OtherResults(f"batch {sequence_number} has other results when it is repeated")
 
-    def note(self, sequence_number: int, seed: bytes, executions: Iterable[Execution]) -> str | None:
+    def note(self, sequence_number: int, seed: bytes, executions: Iterable[ExecutedRequest]) -> str | None:
         """DISK-7: record a batch's checksum. Returns an explanation instead if it contradicts an earlier run."""
         if self.ring is None:
             return None

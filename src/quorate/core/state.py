@@ -411,7 +411,7 @@ class Scrub:
         self.sequence_number = -1
 
 
-class Execution(NamedTuple):
+class ExecutedRequest(NamedTuple):
     """The outcome and side effects of executing a request."""
 
     request: Request
@@ -429,7 +429,7 @@ class Tentative(NamedTuple):
     batch: OpenBatch
     view: int
     """The view in which the batch prepared."""
-    executions: list[Execution]
+    executions: list[ExecutedRequest]
 
     def has(self, request: Request) -> bool:
         """Whether the batch has a request of the same session."""

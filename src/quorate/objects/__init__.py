@@ -16,6 +16,6 @@ The folders are layers. Each imports only those before it, and the three loose m
 - `proxy`: what `cluster.open(Account, "alice")` returns.
 - `engine`: the service that executes calls in a replica.
 
-`rows` is the table that all of them see, `surroundings` the API inside a method, such as `quorate.now()`, and
+`rows` is the table that all of them see, `call_context` the API inside a method, such as `quorate.now()`, and
 `outdated` marks the errors of old data.
 """

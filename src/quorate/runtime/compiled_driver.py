@@ -34,7 +34,7 @@ _decode = msgspec.msgpack.Decoder(Record).decode
 class TurnTaker(Protocol):
     """The part of `runtime.node.Node` that is needed here."""
 
-    def go_on(self, users: Iterable[Link], began: int) -> None:
+    def finish_turn(self, users: Iterable[Link], began: int) -> None:
         """Finish in Python an event loop turn that native code started at *began*. *users* are newly active client
         links."""
 
@@ -136,9 +136,9 @@ class CompiledDriver(Driver):
         """Process input that native code cannot handle alone."""
         self._switchboard.wake()
 
-    def go_on(self, received: list[tuple[int, list[bytes]]], users: Sequence[int], began: int) -> None:
+    def finish_turn(self, received: list[tuple[int, list[bytes]]], users: Sequence[int], began: int) -> None:
         """Finish in Python an event loop turn that native code started, and process its remaining frames."""
-        self.node.go_on(map(self._switchboard.link, users), began)
+        self.node.finish_turn(map(self._switchboard.link, users), began)
         self._switchboard.work(received)
 
     def refuse(self, link: int, frame: bytes) -> None:

@@ -20,8 +20,8 @@ from typing import Final, NamedTuple, ParamSpec, TypeVar, cast
 from quorate import native
 from quorate.contract.call_log import OPERATION, RESULT, CallLog
 from quorate.core.ports import Context, Service
+from quorate.objects.call_context import current_call_context
 from quorate.objects.engine.naming import Target
-from quorate.objects.surroundings import current_surroundings
 from quorate.runtime.disk.attempts import note_operation, note_reader, show_operation
 from quorate.runtime.divergence.reports import title_of
 from quorate.runtime.divergence.slow_call import WAIT_FOR_INSTALL, SlowCall
@@ -72,7 +72,7 @@ Present = tuple[bytes, Context]
 OnTrouble = Callable[[object, bytes, Context], None]
 
 
-class Execution:
+class OperationRunner:
     """Runs operations of a service.
 
     Each operation is first recorded in *words*, in case it crashes the process. *on_trouble* is called with any
@@ -115,7 +115,7 @@ class Execution:
 
 
 if native.is_used:
-    from quorate_native import Execution as Execution  # type: ignore[assignment]
+    from quorate_native import OperationRunner as OperationRunner  # type: ignore[assignment]
 
 
 class LoggedService(WithoutExits):
@@ -128,7 +128,7 @@ class LoggedService(WithoutExits):
         self, service: Service, telemetry: Telemetry, words: memoryview | None = None, calls: CallLog | None = None
     ) -> None:
         super().__init__(service)
-        self.execution: Final = Execution(service.execute, words, self._judge, calls)
+        self.execution: Final = OperationRunner(service.execute, words, self._judge, calls)
         self._telemetry = telemetry
         self._counts: Counter[tuple[str, str, str]] = Counter()
         self._present: Call | None = None
@@ -261,12 +261,12 @@ class SlowCalls:
 
 
 def _describe_running(call: Call) -> SlowCall:
-    surroundings = current_surroundings()
-    if surroundings is not None and (method := surroundings.call) is not None:
+    call_context = current_call_context()
+    if call_context is not None and (method := call_context.call) is not None:
         title = Target(method.kind, method.name, method.method).title(shows_data=True)
         title = f"the timer {title}" if call.method == "tick" else title
     elif call.operation is not None:
-        title = title_of(call.operation, has_classes=surroundings is not None)
+        title = title_of(call.operation, has_classes=call_context is not None)
     else:
         title = f"the service's `{call.method}`"
     number = 0 if call.context is None or call.method == "query" else call.context.sequence_number

@@ -14,9 +14,9 @@ from typing import Any, TextIO
 from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.folders.folder import ReplicaFolder
+from quorate.objects.call_context import CallContext, current_call_context, has_feature, set_call_context
 from quorate.objects.engine.output import OUTPUT, Line
 from quorate.objects.outdated import as_one_call
-from quorate.objects.surroundings import Surroundings, current_surroundings, has_feature, surround
 from quorate.runtime.disk.durability import storage_of
 from quorate.runtime.disk.results_file import highest_noted
 from quorate.services.registry import has_classes
@@ -53,11 +53,11 @@ def logging_as_in_a_replica() -> Iterator[None]:
         root.removeHandler(handler)
 
 
-def _running_method() -> Surroundings | None:
-    return current_surroundings() if threading.current_thread() is threading.main_thread() else None
+def _running_method() -> CallContext | None:
+    return current_call_context() if threading.current_thread() is threading.main_thread() else None
 
 
-def _origin_of(record: logging.LogRecord) -> Surroundings | None:
+def _origin_of(record: logging.LogRecord) -> CallContext | None:
     return None if record.name.partition(".")[0] == "quorate" else _running_method()
 
 
@@ -69,10 +69,10 @@ class MethodStream:
 
     def write(self, text: str) -> int:
         """Write *text* to the method output if a replicated method is running, or else to the wrapped stream."""
-        surroundings = _running_method()
-        if surroundings is None or not isinstance(text, str):
+        call_context = _running_method()
+        if call_context is None or not isinstance(text, str):
             return self._stream.write(text)
-        call_nested(OUTPUT.write, surroundings, text)  # a replay must reach the recursion limit at the same place
+        call_nested(OUTPUT.write, call_context, text)  # a replay must reach the recursion limit at the same place
         return len(text)
 
     def writelines(self, lines: Iterable[str]) -> None:
@@ -100,13 +100,13 @@ class _MethodHandler(logging.Handler):
         return True
 
     def emit(self, record: logging.LogRecord) -> None:
-        if (surroundings := _origin_of(record)) is not None:
+        if (call_context := _origin_of(record)) is not None:
             try:
                 text = f"{record.levelname} {record.name}: {self.format(record)}\n"
             except Exception:  # noqa: BLE001 - as in every handler, a bad format string does not fail the caller
                 self.handleError(record)
             else:
-                call_nested(OUTPUT.write, surroundings, text, record.levelno)
+                call_nested(OUTPUT.write, call_context, text, record.levelno)
 
 
 def _relay(stream: TextIO, line: Line) -> None:
@@ -116,8 +116,8 @@ def _relay(stream: TextIO, line: Line) -> None:
 
 def _log(replica_id: int, line: Line) -> None:
     fields = {"replica": replica_id, "sequence_number": line.sequence_number, "call": line.call, "text": line.text}
-    surroundings = surround(None)  # logging reports its own failures on standard error
+    call_context = set_call_context(None)  # logging reports its own failures on standard error
     try:
         logging.getLogger("quorate").log(line.level, "method-output", extra={"fields": fields})
     finally:
-        surround(surroundings)
+        set_call_context(call_context)

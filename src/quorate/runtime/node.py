@@ -196,7 +196,7 @@ class Node:
 
     # -------------------------------------------------------------------------------------------- the turn
 
-    def go_on(self, users: Iterable[Link], began: int) -> None:
+    def finish_turn(self, users: Iterable[Link], began: int) -> None:
         """Finish in Python an event loop turn that native code started at *began*. *users* are newly active client
         links."""
         for link in users:

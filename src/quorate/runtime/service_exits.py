@@ -30,7 +30,7 @@ class Interrupted(BaseException):
 
 
 def raise_as_exception(error: BaseException) -> None:
-    """Convert a service *error* that is not an `Exception` into ServiceExit, or an interrupt into `OwnTrouble`."""
+    """Convert a service *error* that is not an `Exception` into ServiceExit, or an interrupt into `LocalFailure`."""
     if isinstance(error, Interrupted):
         raise CallInterrupted(str(error)) from None
     if not isinstance(error, Exception) and not is_panic(error):

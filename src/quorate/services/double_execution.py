@@ -75,7 +75,7 @@ def _replay(infos: dict[str, ClassInfo], steps: Iterable[Step], authority: Autho
             if operation is None:
                 service.tick(context)
             else:
-                service.go_on(operation, context)
+                service.slow_path(operation, context)
     return list(service.differences.values())
 
 

@@ -128,8 +128,8 @@ def test_guard_5_hooks_of_values_have_one_recursion_limit(hint, make, method, mo
         LIMITS.clear()
         return [call_nested(getattr(service, path), repeated, context) for _ in range(2)], set(LIMITS)
 
-    run("go_on")  # from Python 3.13 on, a constructor takes one more frame once its call is specialised
-    assert run("execute") == run("go_on")
+    run("slow_path")  # from Python 3.13 on, a constructor takes one more frame once its call is specialised
+    assert run("execute") == run("slow_path")
 
 
 class Reopening(msgspec.Struct):

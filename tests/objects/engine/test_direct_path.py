@@ -19,11 +19,11 @@ import quorate
 from objects.validation.test_constraints import replica_of
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
+from quorate.objects.call_context import current_call_context
 from quorate.objects.declaration.classes import class_info
 from quorate.objects.determinism.module_values import ModuleValues
 from quorate.objects.engine.output import OUTPUT
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.surroundings import current_surroundings
 from quorate.objects.values import codec
 from quorate.objects.wire.calls import WITH_TYPES, Call, ReturnedWithTypes, decode_answer, encode_plain
 from support.needs import needs_native
@@ -82,7 +82,7 @@ class Methods:
     def talk(self, amount: int) -> None:
         self.number += 1
         if amount > 8:
-            OUTPUT.write(current_surroundings(), f"{self.number}\n")
+            OUTPUT.write(current_call_context(), f"{self.number}\n")
 
     def shout(self, amount: int) -> str:
         self.number += 1
@@ -185,7 +185,7 @@ class Checked:
     amount: int
 
     def __post_init__(self):
-        if current_surroundings() is None:
+        if current_call_context() is None:
             return
         if self.amount in (5, 6):
             Methods.LIMIT ^= 1
@@ -241,7 +241,7 @@ def operation(kind, method, amount, name="a"):
 def history(seed, state_format, *, is_fast, request_size):
     random, service, seen = Random(seed), new_service(), []
     if not is_fast:
-        service.execute = service.go_on
+        service.execute = service.slow_path
     with patch.object(OUTPUT, "emit", lambda line: seen.append(line[1:])), patch.object(OUTPUT, "replayed_until", 0):
         for number in range(1200):
             cls = random.choice(CLASSES)
@@ -304,7 +304,7 @@ def test_the_check_of_an_argument_has_the_same_effects_and_recursion_limit():
     fast, general, context = new_service(), new_service(), Context(b"c" * 32, 1, b"", 1)
     for amount in (*range(9), *range(960, 1000), 9):
         each = operation("Varied", "pay", amount)
-        assert call_nested(fast.execute, each, context) == general.go_on(each, context), amount
+        assert call_nested(fast.execute, each, context) == general.slow_path(each, context), amount
 
 
 def test_a_call_that_raises_takes_it(monkeypatch):

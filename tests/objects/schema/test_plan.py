@@ -161,7 +161,7 @@ def test_the_plan_knows_which_changes_make_entries_unreadable(bank_of, kind, fie
 def test_results_leave_out_a_field_that_the_record_has_lost(bank_of, kind, is_native):
     bank = with_one_cert(bank_of, kind)
     if not is_native:
-        bank.service.execute = bank.service.go_on
+        bank.service.execute = bank.service.slow_path
     older_client = bank["a"]
     bank.switch(CERTS, head("name: str; is_revoked: bool = False", kind))
     for only_reads in (False, True):

@@ -46,4 +46,4 @@ def test_another_value_gives_another_sum_and_the_same_value_none(kind):
 @pytest.mark.parametrize("kind", ["Plain", "Large"])
 def test_native_calls_give_the_sums_that_python_gives(kind):
     values = [1, 2, 2, -(2**40), 0]
-    assert sums(kind, values) == sums(kind, values, "go_on")
+    assert sums(kind, values) == sums(kind, values, "slow_path")

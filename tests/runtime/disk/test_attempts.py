@@ -75,13 +75,13 @@ def test_deaths_in_different_batches_are_accidents(tmp_path: Path) -> None:
 
 def test_after_a_death_nothing_is_executed_before_it_is_decided(tmp_path: Path) -> None:
     """A view change may give the poison operation another number, or its batch another digest."""
-    assert not Executing(tmp_path, HERE).is_wary(7)
+    assert not Executing(tmp_path, HERE).is_backing_off(7)
     die(tmp_path, 7)
     life = Executing(tmp_path, HERE)
 
-    assert life.is_wary(7)
-    assert life.is_wary(8)
-    assert not life.is_wary(7 + CRASH_BACKOFF_BATCHES)
+    assert life.is_backing_off(7)
+    assert life.is_backing_off(8)
+    assert not life.is_backing_off(7 + CRASH_BACKOFF_BATCHES)
 
 
 def test_a_batch_that_is_skipped_while_the_replica_runs_has_no_objection_any_more(tmp_path: Path) -> None:

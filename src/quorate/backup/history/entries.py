@@ -13,7 +13,7 @@ from quorate.contract.hooks import unwrapped
 from quorate.core.guard import Skipping
 from quorate.core.log import OpenBatch
 from quorate.core.ports import Context, Service
-from quorate.core.state import Execution
+from quorate.core.state import ExecutedRequest
 from quorate.errors import MalformedMessage
 from quorate.messages.access import AuditorOperation, ChangeMembers, Refused, decode_operation, decode_result
 from quorate.messages.approvals import DIGITS
@@ -71,7 +71,7 @@ class Chronicle:
         self._executor, self._service = executor, service
         make_narrator = describe(service).narrator
         self._narrator: Narrator | None = make_narrator and make_narrator(executor.service)
-        self._executions: list[Execution] = []
+        self._executions: list[ExecutedRequest] = []
         self._narrated: dict[int, str] = {}
 
     def step(self, batch: OpenBatch, skips: Skipping) -> None:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from quorate.core import stuck
 from quorate.core.context import Core
-from quorate.core.guard import Interruption, NoAttempts, OwnTrouble, waiting_record
+from quorate.core.guard import Interruption, LocalFailure, NoAttempts, waiting_record
 from quorate.core.state import Mode
 from quorate.lab.sim.disk import Disk
 from quorate.lab.sim.nodes import Link, ReplicaNode
@@ -92,7 +92,7 @@ class MemoryAttempts(NoAttempts):
             return
         if stuck.is_limited(core, *self.present, self.position[0]):
             core.guard.interruption = Interruption(self.present[0], self.position[0], "it is too slow", True)
-            raise OwnTrouble("it is too slow")
+            raise LocalFailure("it is too slow")
 
 
 class StuckCalls:

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final, Generic, TypeVar
 
+from quorate.objects.call_context import next_token
+from quorate.objects.call_context import now as agreed_time
 from quorate.objects.containers import Map
 from quorate.objects.declaration.classes import ClassInfo, class_info, reads, replicated
-from quorate.objects.surroundings import next_token
-from quorate.objects.surroundings import now as agreed_time
 
 T = TypeVar("T")
 

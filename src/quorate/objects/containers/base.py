@@ -17,9 +17,9 @@ import msgspec
 
 from quorate import features
 from quorate.contract.nesting import with_equal_nesting
+from quorate.objects.call_context import has_feature
 from quorate.objects.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
-from quorate.objects.surroundings import has_feature
 from quorate.objects.validation.constraints import Check
 from quorate.objects.validation.judged import running
 from quorate.objects.values import codec

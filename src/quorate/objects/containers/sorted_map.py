@@ -19,11 +19,11 @@ from msgspec.structs import replace
 
 from quorate import features
 from quorate.errors import IndexNotReady
+from quorate.objects.call_context import has_feature
 from quorate.objects.containers.index import END, FANOUT, Index
 from quorate.objects.containers.map import Map
 from quorate.objects.outdated import OUTDATED, fail_call
 from quorate.objects.rows import Entry, new_prefix
-from quorate.objects.surroundings import has_feature
 from quorate.objects.values.display import alternatives, item_types
 from quorate.objects.values.forms import FORMS, add_form, paired
 from quorate.objects.values.hints import Collection, Record, Scalar, Type

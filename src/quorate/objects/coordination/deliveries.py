@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any, Final
 
+from quorate.objects.call_context import now, reply_bytes_max
 from quorate.objects.coordination.leases import has_grace
 from quorate.objects.declaration.methods import Method
-from quorate.objects.surroundings import now, reply_bytes_max
 from quorate.objects.values import codec
 
 _DELIVERY_BYTES: Final = 256

@@ -11,10 +11,10 @@ from typing import Any, Final
 
 from quorate import features
 from quorate.locks import lease_grace
+from quorate.objects.call_context import call_at, cancel_call, current_call_context, next_token, now
 from quorate.objects.coordination.lock_queues import Queued, row_of
 from quorate.objects.rows import Rows, encode
 from quorate.objects.storage import timers
-from quorate.objects.surroundings import call_at, cancel_call, current_surroundings, next_token, now
 
 ABANDONED: Final = b"\0abandoned tokens"
 """Key of the token up to which leases belong to clients of another cluster. Only a private copy has this row."""
@@ -78,14 +78,14 @@ def move_permit_timer(semaphore: Queued, token: int, until: datetime | None, met
 
 def _timer_rows() -> Rows | None:
     """Return the timers' row store. None outside a cluster, or in a format without grace periods."""
-    surroundings = current_surroundings()
-    if surroundings is None or surroundings.context.state_format < features.LEASE_GRACE:
+    call_context = current_call_context()
+    if call_context is None or call_context.context.state_format < features.LEASE_GRACE:
         return None
-    find = getattr(surroundings.host, "timer_rows", None)
+    find = getattr(call_context.host, "timer_rows", None)
     return None if find is None else find()
 
 
 def _rows_and_time() -> tuple[Rows, int] | None:
     """Return `_timer_rows` and the agreed time, or None if there are no such rows."""
-    rows, surroundings = _timer_rows(), current_surroundings()
-    return None if rows is None or surroundings is None else (rows, surroundings.context.time)
+    rows, call_context = _timer_rows(), current_call_context()
+    return None if rows is None or call_context is None else (rows, call_context.context.time)

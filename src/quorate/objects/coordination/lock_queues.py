@@ -12,12 +12,12 @@ import msgspec
 
 from quorate import features
 from quorate.locks import waiters
+from quorate.objects.call_context import current_call_context
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import Method
 from quorate.objects.rows import Rows, encode
 from quorate.objects.storage import timers
 from quorate.objects.storage.loaded import Loaded
-from quorate.objects.surroundings import current_surroundings
 
 TICKET: Final = "*ticket"
 TICKET_BITS: Final = 63
@@ -95,17 +95,17 @@ def is_disposable(lock: Loaded, rows: Rows) -> bool:
 
 def row_of(lock: Queued) -> QueueRow | None:
     """Return the lock's queue row, or None outside a cluster, as in a unit test."""
-    surroundings = current_surroundings()
-    find = None if surroundings is None else getattr(surroundings.host, "queue_of", None)
+    call_context = current_call_context()
+    find = None if call_context is None else getattr(call_context.host, "queue_of", None)
     return None if find is None else find(lock)
 
 
 def _update(lock: Queued, *, is_waiting: bool) -> None:
-    surroundings, row = current_surroundings(), row_of(lock)
-    if surroundings is None or row is None:
+    call_context, row = current_call_context(), row_of(lock)
+    if call_context is None or row is None:
         return
-    (queue, timer), host, offset = row.read(), surroundings.host, timers.time_offset(row.rows)
-    now = surroundings.context.time + offset  # monotonic, so that places outlast `quorate reset-time` unchanged
+    (queue, timer), host, offset = row.read(), call_context.host, timers.time_offset(row.rows)
+    now = call_context.context.time + offset  # monotonic, so that places outlast `quorate reset-time` unchanged
     if row.ticket is not None:
         queue = waiters.join(queue, row.ticket, now) if is_waiting else waiters.leave(queue, row.ticket)
     queue = waiters.expire(queue, now)

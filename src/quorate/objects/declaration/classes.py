@@ -38,6 +38,7 @@ from typing import (
 from warnings import warn
 
 from quorate import features
+from quorate.objects.call_context import has_feature, hash_of, needs_call_context, pretend
 from quorate.objects.containers import Log, Map, SortedMap
 from quorate.objects.declaration.fingerprints import (
     LABEL,
@@ -54,7 +55,6 @@ from quorate.objects.declaration.methods import READS, Method
 from quorate.objects.determinism.listed_sets import unsorted_dump, unsorted_loop
 from quorate.objects.determinism.module_values import ModuleValues
 from quorate.objects.determinism.outline import module_in
-from quorate.objects.surroundings import has_feature, hash_of, needs_surroundings, pretend
 from quorate.objects.values import codec
 from quorate.objects.values.descriptors import shows
 from quorate.objects.values.hints import Given, Type, TypeMismatch, are_simple, classes_of, record_of, type_of
@@ -231,7 +231,7 @@ class ClassInfo:
         """Names of the fields whose default factory depends on the call, such as `quorate.now`. Their values must stay
         hidden until the object is stored, as each read would compute a different one.
         """
-        return [name for name, make in self.defaults.items() if needs_surroundings(make)]
+        return [name for name, make in self.defaults.items() if needs_call_context(make)]
 
     @cached_property
     def hints(self) -> dict[str, Any]:

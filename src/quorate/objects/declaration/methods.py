@@ -13,7 +13,7 @@ import msgspec
 
 from quorate import features
 from quorate.contract.nesting import call_nested
-from quorate.objects.surroundings import has_feature
+from quorate.objects.call_context import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import with_default
 from quorate.objects.values.hints import ANY, Given, Strictly, Type, TypeMismatch, type_of

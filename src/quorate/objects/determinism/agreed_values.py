@@ -19,7 +19,7 @@ from threading import get_ident
 from types import BuiltinFunctionType, FrameType, MethodType
 from typing import Any, Final, NoReturn
 
-from quorate.objects import surroundings
+from quorate.objects import call_context
 from quorate.objects.determinism import interception
 from quorate.objects.determinism.interception import AttributePatch, Function, FunctionPatch, bound_builtins
 from quorate.objects.validation import judged
@@ -63,7 +63,7 @@ def _wrap(agreed: Function, original: Function) -> Function:
     """Return a function that calls `agreed(original, ...)` for a method, and *original* for everybody else."""
 
     def call(*arguments: Any, **named: Any) -> Any:
-        running = surroundings._present
+        running = call_context._present
         if (
             running is not None
             and running.thread == get_ident()
@@ -77,7 +77,7 @@ def _wrap(agreed: Function, original: Function) -> Function:
 
 
 def _microseconds(*, is_monotonic: bool = False) -> int:
-    running: Any = surroundings.current_surroundings()
+    running: Any = call_context.current_call_context()
     return int(running.context.time + (running.host.time_offset if is_monotonic else 0))
 
 
@@ -113,12 +113,12 @@ def _calling_package() -> str:
 
 
 def _host() -> Any:
-    running: Any = surroundings.current_surroundings()
+    running: Any = call_context.current_call_context()
     return running.host
 
 
 def _generator() -> random.Random:
-    return _host().generator_of(_calling_package()) or surroundings.random()
+    return _host().generator_of(_calling_package()) or call_context.random()
 
 
 def _draw(name: str, _: Function, /, *arguments: Any, **named: Any) -> Any:

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from quorate import features
 from quorate.errors import NotReady
+from quorate.objects.call_context import LOCAL_VALUES
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.determinism.agreed_values import PATCHES
@@ -19,7 +20,6 @@ from quorate.objects.engine.permissions import checks_of, kept_by, shortcuts_of
 from quorate.objects.schema.conversions import Stage
 from quorate.objects.schema.migrations import Catalogue, Declared, Migration, history_of_battery
 from quorate.objects.storage.stored import StoredClass
-from quorate.objects.surroundings import LOCAL_VALUES
 from quorate.objects.validation.validators import agree_on_time_in_adapters
 from quorate.objects.values import codec
 from quorate.objects.values.instances import layout_of

@@ -18,6 +18,7 @@ from msgspec import Raw
 from quorate import features
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
+from quorate.objects.call_context import LOCAL_VALUES, CallContext
 from quorate.objects.containers.base import Container
 from quorate.objects.coordination.lock_queues import Queued
 from quorate.objects.declaration.builtin_methods import OF_SERVICE
@@ -32,7 +33,6 @@ from quorate.objects.engine.outcomes import Caller
 from quorate.objects.outdated import as_one_call
 from quorate.objects.rows import ChangedRows, Rows
 from quorate.objects.storage.stored import StoredClass
-from quorate.objects.surroundings import LOCAL_VALUES, Surroundings
 from quorate.objects.values.codec import Owners
 from quorate.objects.values.hints import SIMPLE, are_simple
 from quorate.objects.values.typed import UNHANDLED, TypedCodec
@@ -93,7 +93,7 @@ class _NeedsPython(BaseException):
 
 
 class DirectHost:
-    """The `surroundings.Host` of a native fast-path call. It supports only fencing tokens. Any other use, such as
+    """The `call_context.Host` of a native fast-path call. It supports only fencing tokens. Any other use, such as
     setting a timer, aborts the call so that Python runs it again.
     """
 
@@ -128,7 +128,7 @@ class Request(NamedTuple):
     """State shared by consecutive native fast-path calls with the same context."""
 
     context: Context
-    surroundings: Surroundings
+    call_context: CallContext
     host: DirectHost
     prefixes: tuple[bytes, ...]
     reply_bytes_max: int
@@ -139,10 +139,10 @@ class Request(NamedTuple):
 def begin_request(registry: ClassRegistry, context: Context, service: Service) -> Request:
     """Create the state that the native fast-path calls of one context share."""
     host, guard = DirectHost(service, context, registry.has_agreed_values), registry.class_values
-    surroundings = Surroundings(context, host)
+    call_context = CallContext(context, host)
     registry.begin_call()
     return Request(
-        context, surroundings, host, context.prefixes, service.reply_bytes_max, guard.baseline(), guard.refuse_changes
+        context, call_context, host, context.prefixes, service.reply_bytes_max, guard.baseline(), guard.refuse_changes
     )
 
 

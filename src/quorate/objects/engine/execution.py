@@ -20,6 +20,7 @@ from quorate import features
 from quorate.contract.authority import Authority
 from quorate.contract.hooks import Positions
 from quorate.core.ports import Context
+from quorate.objects.call_context import LOCAL_VALUES, is_refusal
 from quorate.objects.containers.base import draft_of
 from quorate.objects.containers.names import Names
 from quorate.objects.coordination.lock_queues import QUEUE, QueueRow, has_queue, is_disposable
@@ -53,7 +54,6 @@ from quorate.objects.storage.row_format import Fields, shapes_in
 from quorate.objects.storage.stored import StoredClass
 from quorate.objects.storage.timers import Timer, arguments_of, method_named
 from quorate.objects.storage.upgrade import migrate
-from quorate.objects.surroundings import LOCAL_VALUES, is_refusal
 from quorate.objects.validation.inner_calls import guarded
 from quorate.objects.values import codec
 from quorate.objects.values.descriptors import unreadable
@@ -126,14 +126,14 @@ def _values_in(stored: StoredClass, row: bytes | None) -> dict[str, Any]:
 
 
 class Execution:
-    """Runs the calls of one operation, whose changes go into *rows*. It is a `surroundings.Host`."""
+    """Runs the calls of one operation, whose changes go into *rows*. It is a `call_context.Host`."""
 
     def __init__(self, registry: ClassRegistry, service: Service, context: Context, rows: ChangedRows) -> None:
         self._registry, self._service, self._context, self._rows = registry, service, context, rows
         self._used: dict[bytes, _Used] = {}
         self._set_aside: dict[bytes, _Used] = {}
         self.hashes: dict[int, int] = {}
-        """Hashes of the loaded objects, by id (`surroundings.hash_of`)."""
+        """Hashes of the loaded objects, by id (`call_context.hash_of`)."""
         self._changes = 0
         """Number of row writes not made by the running method. If `rows.changes` is higher, the method has written."""
         self._is_migrating = False
@@ -474,7 +474,7 @@ class Execution:
     def _has_queue(self, stored: StoredClass) -> bool:
         return has_queue(stored.info, self._context.state_format)
 
-    # For `objects.surroundings`
+    # For `objects.call_context`
 
     @contextmanager
     def dry_run(self) -> Iterator[None]:

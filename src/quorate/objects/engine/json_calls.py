@@ -14,6 +14,7 @@ import msgspec
 
 from quorate import features
 from quorate.contract.nesting import call_nested
+from quorate.objects.call_context import has_feature
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.class_registry import ClassRegistry
@@ -21,7 +22,6 @@ from quorate.objects.engine.words import WORDS, bound_words
 from quorate.objects.json.from_json import PLACE, from_json
 from quorate.objects.json.pydantic_json import validate_json
 from quorate.objects.json.query import query_value, when_omitted
-from quorate.objects.surroundings import has_feature
 from quorate.objects.validation.validators import Validator
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text

@@ -10,8 +10,8 @@ from collections.abc import Callable
 from traceback import walk_tb
 from typing import Final, NamedTuple
 
+from quorate.objects.call_context import CallContext
 from quorate.objects.engine.direct import DirectHost
-from quorate.objects.surroundings import Surroundings
 from quorate.objects.wire.calls import JSON_SUFFIX
 from quorate.objects.wire.tracebacks import FRAMES_MAX, format_frames
 
@@ -42,16 +42,16 @@ class MethodOutput:
         self._held: Final[list[Line]] = []
         """A query's buffered lines. The query may be abandoned, and rerun as an ordered call."""
 
-    def write(self, surroundings: Surroundings, text: str, level: int = logging.INFO) -> None:
+    def write(self, call_context: CallContext, text: str, level: int = logging.INFO) -> None:
         """Capture the running method's output."""
-        if isinstance(surroundings.host, DirectHost):
-            surroundings.host.leave()  # Python repeats the call, and knows its object
-        if (call := surroundings.call) is None:
+        if isinstance(call_context.host, DirectHost):
+            call_context.host.leave()  # Python repeats the call, and knows its object
+        if (call := call_context.call) is None:
             return
-        _, _, _, number, *_ = surroundings.context  # the attribute would force a query to be ordered
+        _, _, _, number, *_ = call_context.context  # the attribute would force a query to be ordered
         if 0 < number <= self.replayed_until:
             return
-        surroundings.has_output, self._latest = True, max(self._latest, number)
+        call_context.has_output, self._latest = True, max(self._latest, number)
         *lines, rest = (self._partial + text).split("\n")
         self._partial = rest[:LINE_MAX]
         title = f"{call.kind.rpartition(':')[2]}({call.name!r}).{call.method.removesuffix(JSON_SUFFIX)}"[:LINE_MAX]
@@ -61,7 +61,7 @@ class MethodOutput:
             elif len(self._held) < QUERY_LINES_MAX:
                 self._held.append(line)
 
-    def write_traceback(self, surroundings: Surroundings, error: Exception) -> None:
+    def write_traceback(self, call_context: CallContext, error: Exception) -> None:
         """Log the user's frames of an exception whose traceback is not sent to any client."""
         frames = [
             (module, line, frame.f_code.co_name)
@@ -69,12 +69,12 @@ class MethodOutput:
             if not (module := str(frame.f_globals.get("__name__"))).startswith("quorate.")
         ]
         if frames:
-            self.write(surroundings, f"{format_frames(frames[-FRAMES_MAX:])}\n{type(error).__name__}\n", logging.ERROR)
+            self.write(call_context, f"{format_frames(frames[-FRAMES_MAX:])}\n{type(error).__name__}\n", logging.ERROR)
 
-    def flush(self, surroundings: Surroundings, *, is_abandoned: bool = False) -> None:
+    def flush(self, call_context: CallContext, *, is_abandoned: bool = False) -> None:
         """At the end of an operation, emit the buffered lines, or drop them if *is_abandoned*."""
         if self._partial:
-            self.write(surroundings, "\n")
+            self.write(call_context, "\n")
         for line in () if is_abandoned else self._held:
             self.emit(line)
         self._held.clear()

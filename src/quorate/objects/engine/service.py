@@ -26,6 +26,7 @@ from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, KeyReused, NotReady, TooManyKeys
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
+from quorate.objects.call_context import CallContext, current_call_context, is_refusal, set_call_context
 from quorate.objects.code.versions import Versions
 from quorate.objects.coordination import leases, lock_queues
 from quorate.objects.declaration.builtin_methods import OF_SERVICE
@@ -46,7 +47,6 @@ from quorate.objects.proxy.idempotency import Keyed, read_keyed, with_key
 from quorate.objects.rows import ChangedRows
 from quorate.objects.schema.migrations import CATALOGUE, read_catalogue
 from quorate.objects.storage import indexing, timers
-from quorate.objects.surroundings import Surroundings, current_surroundings, is_refusal, surround
 from quorate.objects.wire.calls import (
     WITH_TYPES,
     Call,
@@ -136,9 +136,9 @@ class ObjectsService(TableService):
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Run the calls of an operation in their order. If one raises, none of them has changed anything."""
-        return self.go_on(operation, context)
+        return self.slow_path(operation, context)
 
-    def go_on(self, operation: bytes, context: Context) -> bytes:
+    def slow_path(self, operation: bytes, context: Context) -> bytes:
         """Execute an operation without the native fast path. Encoding and decoding also recurse, so all of it starts at
         a fixed stack depth (GUARD-5)."""
         if context.state_format >= features.IDEMPOTENCY_KEYS and (keyed := read_keyed(operation)):
@@ -194,10 +194,10 @@ class ObjectsService(TableService):
         has_types = execution is not None and calls[:1] == [WITH_TYPES]
         is_free = registry is not None and is_exempt(registry, calls[has_types:], context.state_format)
         values: list[msgspec.Raw] = []
-        before = surround(surroundings := Surroundings(context, self if execution is None else execution))
+        before = set_call_context(call_context := CallContext(context, self if execution is None else execution))
         try:
             for call in calls[has_types:]:
-                surroundings.call = call
+                call_context.call = call
                 if call.method in OF_SERVICE:
                     value = encode(self.active.call(call, context, rows, self.authority))
                 elif execution is None:
@@ -208,18 +208,18 @@ class ObjectsService(TableService):
             if registry is not None and rows.changed:
                 self._refuse_growth(registry, calls[has_types:], rows, context)
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
-            self._may_succeed_later |= execution is not None and execution.has_refused(surroundings.call, error)
+            self._may_succeed_later |= execution is not None and execution.has_refused(call_context.call, error)
             index = min(len(values), len(calls) - has_types - 1)  # growth is the error of the last call
             return call_nested(self._raised, error, index, has_types, context.state_format)
         finally:
-            surround(before)
-            if surroundings.has_output:
-                OUTPUT.flush(surroundings, is_abandoned=not isinstance(sys.exception(), Exception | None))
+            set_call_context(before)
+            if call_context.has_output:
+                OUTPUT.flush(call_context, is_abandoned=not isinstance(sys.exception(), Exception | None))
             if execution is not None and (not is_free or opened != self.objects_opened):
                 self.request_budget[0] -= execution.work
         answer = encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
         if registry is not None and not self.table.is_asked and not is_free and len(answer) > self.reply_bytes_max:
-            self.raise_own_trouble(None)  # the protocol drops the answer, so the call must change nothing
+            self.raise_local_failure(None)  # the protocol drops the answer, so the call must change nothing
         else:
             self.write(rows)
         return answer
@@ -237,7 +237,7 @@ class ObjectsService(TableService):
 
     def write(self, rows: ChangedRows) -> None:
         """Apply changes to the table, and add them to the order-independent checksum."""
-        self.raise_own_trouble(None)
+        self.raise_local_failure(None)
         checksums = self.stored_checksums[0]
         for key, row in rows.net().items():
             self.writes += 1
@@ -249,7 +249,7 @@ class ObjectsService(TableService):
                 self.table.put(key, row)
         self.stored_checksums[0] = checksums & 0xFFFF_FFFF
 
-    def raise_own_trouble(self, error: Exception | None) -> None:
+    def raise_local_failure(self, error: Exception | None) -> None:
         """Re-raise a failure local to this replica, which must not become a result.
 
         Unless the replicas can drop calls, a MemoryError in a query is not re-raised: that answer is not stored, a
@@ -279,10 +279,10 @@ class ObjectsService(TableService):
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         """Encode the result of an operation whose call at *index* raised *error*."""
-        self.raise_own_trouble(error)
+        self.raise_local_failure(error)
         self._may_succeed_later |= is_outdated(error)
-        if is_outdated(error) and (surroundings := current_surroundings()) is not None:
-            OUTPUT.write_traceback(surroundings, error)
+        if is_outdated(error) and (call_context := current_call_context()) is not None:
+            OUTPUT.write_traceback(call_context, error)
         if not has_types:
             return encode_untyped(error, index, state_format)
         written = msgspec.Raw(write_exception(error))
@@ -307,14 +307,14 @@ class ObjectsService(TableService):
         """Run the call of a timer, atomically."""
         rows = ChangedRows(self.table)
         execution = Execution(registry, self, context, rows)
-        before = surround(surroundings := Surroundings(context, execution, call=timer))
+        before = set_call_context(call_context := CallContext(context, execution, call=timer))
         try:
             execution.fire(timer)
         except Exception as error:  # noqa: BLE001 - there is no caller
-            self.raise_own_trouble(error)
+            self.raise_local_failure(error)
             if is_outdated(error):
                 ticks.put_off(self, number, timer, context)
-            OUTPUT.write_traceback(surroundings, error)
+            OUTPUT.write_traceback(call_context, error)
             self.on_timer_failure(f"{timer.kind}.{timer.method} of {timer.name!r}", error)
         else:
             if outgrows(self.table, rows, self.disk_headroom[0]) and not registry.classes[timer.kind].info.is_battery:
@@ -322,8 +322,8 @@ class ObjectsService(TableService):
             else:
                 self.write(rows)
         finally:
-            surround(before)
-            OUTPUT.flush(surroundings)
+            set_call_context(before)
+            OUTPUT.flush(call_context)
 
     def index_later(self, class_name: str, key: bytes) -> None:
         """Queue an object for `indexing`, even if the operation fails."""
@@ -478,7 +478,7 @@ class ObjectsService(TableService):
             "other objects and timers need format 3 of the replicated state: run `quorate upgrade`"
         )
 
-    # In format 2 the service is the `surroundings.Host` of a method.
+    # In format 2 the service is the `call_context.Host` of a method.
     open = name_of = set_timer = cancel_timer = _refuse_in_format_2
 
 

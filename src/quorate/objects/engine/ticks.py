@@ -8,13 +8,13 @@ from quorate import features
 from quorate.contract.call_log import TIMER
 from quorate.contract.nesting import call_nested
 from quorate.core.ports import Context
+from quorate.objects.call_context import CallContext, set_call_context
 from quorate.objects.engine import outcomes
 from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.execution import Execution
 from quorate.objects.engine.growth import outgrows
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.storage import indexing, timers
-from quorate.objects.surroundings import Surroundings, surround
 from quorate.objects.wire.calls import encode_plain
 from quorate.state import Table
 
@@ -59,11 +59,11 @@ def tick(service: ObjectsService, context: Context) -> None:
 
 def _index_some(service: ObjectsService, registry: ClassRegistry, context: Context) -> None:
     rows = ChangedRows(service.table)
-    before = surround(Surroundings(context, Execution(registry, service, context, rows)))
+    before = set_call_context(CallContext(context, Execution(registry, service, context, rows)))
     try:
         indexing.advance(registry.classes, rows)
     finally:
-        surround(before)
+        set_call_context(before)
     if context.is_disk_full or outgrows(service.table, rows, service.disk_headroom[0]):
         indexing.set_queue(rows := ChangedRows(service.table), [])  # an object's next call queues it again
     service.write(rows)

@@ -25,7 +25,7 @@ from uuid import UUID
 import msgspec
 
 from quorate import features
-from quorate.objects.surroundings import has_feature
+from quorate.objects.call_context import has_feature
 from quorate.objects.values.display import alternatives, as_json_value, tag_of
 from quorate.objects.values.hints import (
     ANY,

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from quorate import features
+from quorate.objects.call_context import has_feature
 from quorate.objects.containers import Map
 from quorate.objects.containers.base import Container
 from quorate.objects.declaration.classes import no_field
 from quorate.objects.storage.row_format import (
     UNANNOTATED,
 )
-from quorate.objects.surroundings import has_feature
 from quorate.objects.values import codec
 
 if TYPE_CHECKING:

@@ -15,6 +15,7 @@ import msgspec
 from quorate import features
 from quorate.contract.nesting import call_nested, with_equal_nesting
 from quorate.errors import NotReady
+from quorate.objects.call_context import has_feature, set_call_context
 from quorate.objects.containers import Log, Map, SortedMap, has_index
 from quorate.objects.containers.base import Contents
 from quorate.objects.declaration.classes import ClassInfo
@@ -34,7 +35,6 @@ from quorate.objects.storage.row_format import (
     read_row,
     shapes_in,
 )
-from quorate.objects.surroundings import has_feature, surround
 from quorate.objects.values import codec, typed
 from quorate.objects.values.floats import warn_of_floats
 from quorate.objects.values.hints import ANY, Strictly, Type, TypeMismatch, check_classes, type_of
@@ -461,13 +461,13 @@ class StoredClass:
     def _upgrade_entry(self, name: str, entry: Entry) -> Entry:
         """Run this version's `upgrade_FIELD`. It reruns on every read until the entry is stored, so it gets no call
         context and must depend only on the old value."""
-        contents, before = self._contents[name], surround(None)
+        contents, before = self._contents[name], set_call_context(None)
         try:
             old = contents.read_plain(entry)
             with self.classes_kept():
                 value = call_nested(self.info.upgrades[name], old)
         finally:
-            surround(before)
+            set_call_context(before)
         if value is None and name in self.info.upgrades_without_result:
             raise TypeError(f"`upgrade_{name}` has no `return`: let it return the new entry")
         written = contents.write(value)

@@ -18,7 +18,7 @@ from traceback import walk_tb
 from typing import Any, Final, NamedTuple, get_origin
 
 from quorate.contract.nesting import with_equal_nesting
-from quorate.objects.surroundings import current_surroundings
+from quorate.objects.call_context import current_call_context
 from quorate.objects.validation.changed_fields import ChangedFields
 from quorate.objects.validation.judged import (
     CONTENTS,
@@ -452,7 +452,7 @@ class Checks:
         """Check what has not been judged in the records of a value, which replaces *old*."""
         if not (records := self.copy(written)[1]):
             return
-        if (present := current_surroundings()) is not None and hasattr(present.host, "leave"):
+        if (present := current_call_context()) is not None and hasattr(present.host, "leave"):
             present.host.leave()  # the fast path does not note what a call makes and loads
         judged = running.judged or Judged()
         while judged.unread_arguments:

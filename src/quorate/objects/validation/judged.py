@@ -16,7 +16,7 @@ from random import Random
 from threading import local
 from typing import Any, Final, NamedTuple
 
-from quorate.objects.surroundings import dry_run
+from quorate.objects.call_context import dry_run
 from quorate.objects.validation.validators import Schema, fields_in, own_nodes, replace_validator, with_agreed_time
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import is_pydantic_class

@@ -14,7 +14,7 @@ from types import GenericAlias, UnionType
 from typing import Annotated, Any, Final, Union, get_args, get_origin
 
 from quorate import features
-from quorate.objects.surroundings import current_surroundings, has_feature
+from quorate.objects.call_context import current_call_context, has_feature
 from quorate.objects.values.annotations import declares_check, hints_within, is_pydantic_class, notes_of
 from quorate.objects.values.records import init_variables_of
 
@@ -258,7 +258,7 @@ def with_agreed_time(node: Schema) -> Schema:
 
 
 def _compare_with_now(kind: str, tense: str, value: date) -> date:
-    running = current_surroundings()
+    running = current_call_context()
     now = datetime.now().astimezone() if running is None else running.now()
     present = now.date() if not isinstance(value, datetime) else now if value.tzinfo else now.replace(tzinfo=None)
     if not (value > present if tense == "future" else value < present):
@@ -285,7 +285,7 @@ class _AgreedValidator:
         if holder is None:
             return self
         validator = self._slot.__get__(holder) if self._slot else vars(holder)[self._name]
-        is_agreed = current_surroundings() is not None and has_feature(features.DECLARED_CHECKS)
+        is_agreed = current_call_context() is not None and has_feature(features.DECLARED_CHECKS)
         return _agreed_variant(validator) if is_agreed else validator
 
 

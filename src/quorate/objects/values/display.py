@@ -19,7 +19,7 @@ from typing import Any, Final, get_args
 import msgspec
 
 from quorate import features
-from quorate.objects.surroundings import has_feature
+from quorate.objects.call_context import has_feature
 from quorate.objects.values.annotations import excluded_fields, field_hints, is_pydantic_class, sent_as_any
 from quorate.objects.values.hints import (
     ANY,

@@ -20,8 +20,8 @@ from typing import Any, Final, NamedTuple, NoReturn
 import msgspec
 
 from quorate import features
+from quorate.objects.call_context import REFUSAL, has_feature
 from quorate.objects.outdated import OUTDATED, mark_outdated
-from quorate.objects.surroundings import REFUSAL, has_feature
 from quorate.objects.values import descriptors
 from quorate.objects.values.messages import equal_everywhere
 from quorate.objects.values.records import (

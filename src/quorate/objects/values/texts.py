@@ -12,7 +12,7 @@ from pathlib import PosixPath, PurePosixPath
 from typing import Any, Final
 
 from quorate import features
-from quorate.objects.surroundings import has_feature
+from quorate.objects.call_context import has_feature
 
 _OF_IPADDRESS: Final = [f"IPv{version}{kind}" for version in (4, 6) for kind in ("Address", "Interface", "Network")]
 _MAKERS: Final[dict[str, Callable[..., Any]]] = {

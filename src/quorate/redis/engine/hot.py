@@ -20,15 +20,15 @@ ALL: Final = -1
 
 Begun = tuple[bytes, int]
 """The fast path's partial result: (replies, number of commands executed)."""
-GoOn = Callable[[bytes, Context, Begun | None], bytes]
+SlowPath = Callable[[bytes, Context, Begun | None], bytes]
 
 
-def new_hot_commands(keyspace: Keyspace, limits: Limits, go_on: GoOn) -> HotCommands | None:
-    """Create the native fast path, or return None without the extension. *go_on* is its Python fallback."""
+def new_hot_commands(keyspace: Keyspace, limits: Limits, slow_path: SlowPath) -> HotCommands | None:
+    """Create the native fast path, or return None without the extension. *slow_path* is its Python fallback."""
     if not native.is_used:
         return None
     from quorate_native import HotCommands
 
     purged = (EXPIRED_KEYS_A_COMMAND, EXPIRED_KEYS_A_STEP)
     work = (limits.work, A_COMMAND, AN_ARGUMENT, AN_ADDITION, A_WATCHED_ARGUMENT)
-    return HotCommands(keyspace, limits.largest_reply, purged, work, go_on)
+    return HotCommands(keyspace, limits.largest_reply, purged, work, slow_path)

@@ -358,7 +358,7 @@ class Client(asyncio.Protocol):
         if self._ended_at is not None and (now := self._server.roster.clock()) < self._ended_at + HALF_CLOSED_SECONDS:
             self._ended_at = now
         if result is not None:
-            if operation := self._connection.go_on(result):
+            if operation := self._connection.resume(result):
                 if self._submit(operation) is None:
                     self._advance()
                 return

@@ -208,7 +208,7 @@ class Connection:
         commands = map(split_arguments, split_commands(sent))
         return next(filter(None, (self._roster.refusal(self.session, words) for words in commands)), None)
 
-    def go_on(self, result: bytes) -> bytes | None:
+    def resume(self, result: bytes) -> bytes | None:
         """Return an operation for the rest of a partly executed pipeline, and queue the replies so far.
 
         A pipeline stops when it exhausts its work budget, or when a reply is too large for one message; in that case

@@ -260,7 +260,7 @@ class Executing:
             return None
         return status.st_ino, status.st_mtime_ns, status.st_size
 
-    def is_wary(self, sequence_number: int) -> bool:
+    def is_backing_off(self, sequence_number: int) -> bool:
         """Whether this sequence number closely follows a crash."""
         return sequence_number < self._backoff_until
 

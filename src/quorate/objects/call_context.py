@@ -90,7 +90,7 @@ class Called(Protocol):
         """The name of the method."""
 
 
-class Surroundings(msgspec.Struct):
+class CallContext(msgspec.Struct):
     """The execution environment of one operation."""
 
     context: Context
@@ -117,19 +117,19 @@ class Surroundings(msgspec.Struct):
         return self.context.client.hex()
 
 
-_present: Surroundings | None = None
+_present: CallContext | None = None
 _refusals: Final = [0]
 """Number of uses of this API outside a method. It is counted because the caller may catch the error."""
 
 
-def surround(surroundings: Surroundings | None) -> Surroundings | None:
+def set_call_context(call_context: CallContext | None) -> CallContext | None:
     """Install the current execution environment, and return the previous one for restoring."""
     global _present
-    before, _present = _present, surroundings
+    before, _present = _present, call_context
     return before
 
 
-def current_surroundings() -> Surroundings | None:
+def current_call_context() -> CallContext | None:
     """Return the running method's execution environment, or None."""
     return _present
 
@@ -170,20 +170,20 @@ def has_feature(feature: int) -> bool:
     return _present is None or _present.context.state_format >= feature
 
 
-def needs_surroundings(make: Callable[[], object]) -> bool:
+def needs_call_context(make: Callable[[], object]) -> bool:
     """Call *make*, and return whether it used `now()`, `random()` or the like."""
-    before, refusals = surround(None), _refusals[0]
+    before, refusals = set_call_context(None), _refusals[0]
     try:
         make()
     except Exception:
         if _refusals[0] == refusals:
             raise
     finally:
-        surround(before)
+        set_call_context(before)
     return _refusals[0] != refusals
 
 
-def _ask(name: str) -> Surroundings:
+def _ask(name: str) -> CallContext:
     if _present is None:
         _refusals[0] += 1
         raise RuntimeError(
@@ -245,9 +245,9 @@ def caller_owner() -> str:
 
     Example: `if quorate.caller_owner() != self.owner: raise PermissionError("not your account")`
     """
-    surroundings = _ask("caller_owner")
-    owner_of = getattr(surroundings.host, "owner_of", None)
-    if owner_of is None or not (owner := owner_of(surroundings.context.client)):
+    call_context = _ask("caller_owner")
+    owner_of = getattr(call_context.host, "owner_of", None)
+    if owner_of is None or not (owner := owner_of(call_context.context.client)):
         error = PermissionError(
             "this key has no organisation: the administrators give it one with `quorate client assign`"
         )
@@ -338,8 +338,8 @@ def pretend(time: datetime | None = None, seed: int = 0, caller: str = "", owner
         raise ValueError("the time needs a time zone: datetime(2030, 1, 1, tzinfo=UTC)")
     microseconds = (present - _BEGINNING) // timedelta(microseconds=1)
     context = Context(bytes.fromhex(caller), microseconds, b"%d" % seed, 0)
-    before = surround(Surroundings(context, _PretendedHost(owner)))
+    before = set_call_context(CallContext(context, _PretendedHost(owner)))
     try:
         yield
     finally:
-        surround(before)
+        set_call_context(before)
