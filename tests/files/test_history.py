@@ -50,8 +50,8 @@ def test_the_removal_of_a_tree_names_its_beginning_among_commits(shop):
     commit()
     second = shop.send(call(op.Unlink(PHOTOS, b"db"), op.RemoveDirectory(ROOT, b"photos")))
     shop.back_up()
-    [(line, _)] = lines(shop, "--grep", "default:/photos (whole")
-    assert f"(whole before batch {first} but for 1 later change, or before batch {second} but for 2 names " in line
+    [(line, _)] = lines(shop, "--grep", "default:/photos (restore")
+    assert f"(restore before batch {first}; 1 later change would be missing, or before batch {second}; 2 names " in line
 
 
 def test_a_long_line_keeps_what_a_tree_lacks(shop):
@@ -62,7 +62,7 @@ def test_a_long_line_keeps_what_a_tree_lacks(shop):
     removals = op.RemoveDirectory(PHOTOS, b"ann"), op.Unlink(PHOTOS, b"db"), op.Unlink(PHOTOS, name)
     shop.send(call(*removals, op.RemoveDirectory(ROOT, b"photos")))
     shop.back_up()
-    [(whole, _)] = lines(shop, "--grep", wanted := "default:/photos (whole")
+    [(whole, _)] = lines(shop, "--grep", wanted := "default:/photos (restore")
     assert whole[whole.index(wanted) :] in shop.run("history", "--grep", wanted).stdout
 
 
@@ -94,45 +94,54 @@ def remark_on(script):
                 context = machine.context()._replace(sequence_number=batch)
                 assert not is_refusal(narrator.execute(machine.service, call(step(one), uid=uid), context))
                 [text] = narrator.end_batch().values()
-    return re.sub(r"batch (\d+)", lambda match: labels[match[1]], text.partition(" (whole before ")[2][:-1])
+    return re.sub(r"batch (\d+)", lambda match: labels[match[1]], text.partition(" (restore before ")[2][:-1])
 
 
 COMMIT = "+db-journal ~db-journal ~db -db-journal"
-EARLIER = "but for {} removed until {} s earlier".format
+EARLIER = "{} removed until {} s earlier would be missing".format
 
 
 @pytest.mark.parametrize(
     ("script", "remark"),
     [
         (f"+db {COMMIT} +a {COMMIT} A:-db -a", "A"),
-        (f"+db -db +db +a {COMMIT} A:-db -a", f"A {EARLIER('1 name', 7)}"),
+        (f"+db -db +db +a {COMMIT} A:-db -a", f"A; {EARLIER('1 name', 7)}"),
         ("+a +d/ +d/b A:@-a @-d/b -d/", "A"),
-        ("+t ~t +o -t +HEAD.lock +m.lock ~m.lock m.lock>m -HEAD.lock A:-m -o", f"A {EARLIER('1 name', 6)}"),
-        ("+t -t +a ~a +t -t +b ~b A:-b -a", f"A {EARLIER('2 names', 3)}"),
-        ("+i.lock +t +o -t ~i.lock i.lock>i A:-i -o", f"A {EARLIER('1 name', 3)}"),
+        ("+t ~t +o -t +HEAD.lock +m.lock ~m.lock m.lock>m -HEAD.lock A:-m -o", f"A; {EARLIER('1 name', 6)}"),
+        ("+t -t +a ~a +t -t +b ~b A:-b -a", f"A; {EARLIER('2 names', 3)}"),
+        ("+i.lock +t +o -t ~i.lock i.lock>i A:-i -o", f"A; {EARLIER('1 name', 3)}"),
         ("+Cargo.lock ~Cargo.lock +a A:-Cargo.lock -a", "A"),
         ("+my-journal +a A:-my-journal -a", "A"),
         ("+db +db-wal ~db-wal A:-db-wal -db", "A"),
         ("+db +a A:-a +db-journal -db -db-journal", "A"),
         ("+d/ +d/a +d/b A:-d/a -d/b -d/", "A"),
         ("+a +b A:a>../a -b", "A"),
-        ("+../d/ +../d/a +../d/b -../d/a ../d>d A:-d/b -d/", f"A {EARLIER('1 name', 2)}"),
-        ("+d/ +d/a -d/a +e/ e>d A:-d/", f"A {EARLIER('1 name', 3)}"),
+        ("+../d/ +../d/a +../d/b -../d/a ../d>d A:-d/b -d/", f"A; {EARLIER('1 name', 2)}"),
+        ("+d/ +d/a -d/a +e/ e>d A:-d/", f"A; {EARLIER('1 name', 3)}"),
         ("+d/ A:-d/", "A"),
-        ("+a A:~a&-a", "A but for 1 later change"),
+        ("+a A:~a&-a", "A; 1 later change would be missing"),
         # a shrink, like that of `git gc`
-        ("+a +b +c B:-a -b -c +pack A:-pack", f"A {EARLIER('3 names', 2)}, or before B but for 1 later change"),
+        (
+            "+a +b +c B:-a -b -c +pack A:-pack",
+            f"A; {EARLIER('3 names', 2)}, or before B; 1 later change would be missing",
+        ),
         # the tree changes during its removal
-        (f"+db +a +b A:-a -b {COMMIT} B:-db", f"A but for 1 later change, or before B {EARLIER('2 names', 5)}"),
-        ("+a +b +c B:-a -b +new A:-c -new", f"A {EARLIER('2 names', 2)}, or before B but for 1 later change"),
+        (
+            f"+db +a +b A:-a -b {COMMIT} B:-db",
+            f"A; 1 later change would be missing, or before B; {EARLIER('2 names', 5)}",
+        ),
+        (
+            "+a +b +c B:-a -b +new A:-c -new",
+            f"A; {EARLIER('2 names', 2)}, or before B; 1 later change would be missing",
+        ),
         (
             "+db +old +a +b A:-old ~db ~db C:-a -b ~db B:-db",
-            f"B {EARLIER('3 names', 2)}, or before A but for 3 later changes, "
-            f"or before C {EARLIER('1 name', 3)} and 1 later change",
+            f"B; {EARLIER('3 names', 2)}, or before A; 3 later changes would be missing, "
+            "or before C; 1 name removed until 3 s earlier and 1 later change would be missing",
         ),
     ],
 )
-def test_a_tree_is_called_whole_only_with_all_that_it_lacks(script, remark):
+def test_each_batch_to_restore_is_named_with_all_that_would_be_missing(script, remark):
     assert remark_on(script) == remark
 
 

@@ -43,7 +43,7 @@ class _Moment(NamedTuple):
         seconds = f"{self.pause / 1e6:,.3f}".rstrip("0").rstrip(".")
         lacks = [f"{counted(self.removals, 'name')} removed until {seconds} s earlier"] if self.removals else []
         lacks += [counted(self.changes, "later change")] if self.changes else []
-        return f"before batch {self.batch}" + (f" but for {' and '.join(lacks)}" if lacks else "")
+        return f"before batch {self.batch}" + (f"; {' and '.join(lacks)} would be missing" if lacks else "")
 
 
 class Timeline:
@@ -91,7 +91,7 @@ class Timeline:
                 fullest = moment
         # The fullest comes last, since it may lie before an intended shrink, such as that of `git gc`.
         best = [*sorted((after_changes, after_additions), key=lambda moment: moment.lacks), fullest]
-        return "whole " + ", or ".join(map(str, dict.fromkeys(best)))
+        return "restore " + ", or ".join(map(str, dict.fromkeys(best)))
 
     def _moments(self, directory: int) -> Iterator[_Moment]:
         sums = f"sum(event = {Event.ADDED:d}), sum(event != {Event.REMOVED:d}), sum(event = {Event.REMOVED:d})"

@@ -96,7 +96,7 @@ def start_copy_before(text, helpers, field="position"):
     quorate("backup shop backups --incremental")
     mistake = found(text)[0]
     assert mistake["client"] == "client"
-    beginning = re.search(r"whole before batch (\d+)", mistake["operation"]) if field == "operation" else None
+    beginning = re.search(r"restore before batch (\d+)", mistake["operation"]) if field == "operation" else None
     quorate(f"restore backups past --keys shop --before {beginning[1] if beginning else mistake[field]}")
     helpers.quorate_in_background("replica", "past/replica-0")
     eventually(lambda: helpers.status(Path("past"))["replicas"][0]["last_executed"], "the copy", 60)
