@@ -353,7 +353,7 @@ def test_a_block_that_is_interrupted_while_its_renewals_start_leaves_no_lease(cl
         threads.append(thread)
         raise KeyboardInterrupt
 
-    for module in ("blocking", "client.steps"):
+    for module in ("batteries.blocking", "client.steps"):
         monkeypatch.setattr(f"quorate.{module}.clock_of", lambda _: None)
     monkeypatch.setattr(threading.Thread, "start", interrupted)
     with pytest.raises(KeyboardInterrupt), block(it):
@@ -363,7 +363,7 @@ def test_a_block_that_is_interrupted_while_its_renewals_start_leaves_no_lease(cl
 
 
 def test_renewals_end_with_a_block_whose_exit_has_not_run(cluster, monkeypatch):
-    for module in ("blocking", "client.steps"):
+    for module in ("batteries.blocking", "client.steps"):
         monkeypatch.setattr(f"quorate.{module}.clock_of", lambda _: None)
     others, held = set(threading.enumerate()), cluster.open(quorate.Lock, "x").hold(3).__enter__()
     [renewing] = set(threading.enumerate()) - others

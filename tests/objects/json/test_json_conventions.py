@@ -333,5 +333,7 @@ def test_format_5_gives_the_answers_of_release_0_5(replica):
         ("find.json", {WORDS: words_of({"after": '"a"', "numbers": "[1]"}), READ_ONLY: True}),
         ("find.json", {WORDS: words_of({"after": "a", "numbers": ["1", "2"]}), READ_ONLY: True}),
     ]
-    digest = sha256(b"".join(ask(replica, *one) for one in calls)).hexdigest()
+    # The answers name the module of their classes, which had another name when the digest was recorded.
+    today, recorded = map(msgspec.msgpack.encode, (__name__, "tests.objects.test_json_conventions"))
+    digest = sha256(b"".join(ask(replica, *one) for one in calls).replace(today, recorded)).hexdigest()
     assert digest == "dc4084cde4113ee6c405325829bfe94000e08b6b5cc6b06f113103e524a2a36c"
