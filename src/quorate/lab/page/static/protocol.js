@@ -20,13 +20,11 @@ function write(element, text) {
   }
 }
 
-function addItem(block) {
-  const [text, ...details] = block.slice(2).split("\n  - ");
+function addItem(text) {
   const list = article.querySelector(":scope > ul:last-child") ?? add(article, "ul");
   const item = add(list, "li", text);
   const [, rule] = text.match(/^\*\*([A-Z]+-\w+)\./) ?? [];
   if (rule) item.id = rule;
-  for (const detail of details) add(add(item, "p"), "small", detail);
 }
 
 function show(text) {
@@ -48,7 +46,7 @@ function show(text) {
     table = null;
     const [, marks, title] = line.match(/^(#+) (.*)/) ?? [];
     if (marks) add(article, `h${marks.length}`, title);
-    else if (line.startsWith("- ")) addItem(block);
+    else if (line.startsWith("- ")) addItem(line.slice(2));
     else if (line) add(article, "p", line);
   }
 }
