@@ -31,7 +31,7 @@ def proposal():
 
 
 def all_of(made, change, said):
-    return [made.completed(place.put(value), said) for place in made.places(said) for value in change(place)]
+    return [made.completed(site.put(value), said) for site in made.sites(said) for value in change(site)]
 
 
 @pytest.mark.parametrize("kind", get_args(FromReplica), ids=lambda kind: kind.__name__)
