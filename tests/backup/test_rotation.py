@@ -1,6 +1,7 @@
 """Which backups a folder keeps."""
 
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -56,6 +57,13 @@ def test_an_unusable_backup_displaces_none(tmp_path):
     third = add(tmp_path, 2, unusable=[damaged])
     assert set(tmp_path.iterdir()) == {intact, damaged, third}
     assert {third, add(tmp_path, 2, unusable=[damaged])} == set(tmp_path.iterdir())
+
+
+def test_a_dash_is_not_taken_for_the_name_of_a_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(ConfigurationError, match="name a folder"):
+        add(Path("-"), 1)
+    assert not any(tmp_path.iterdir())
 
 
 def test_a_folder_in_use_and_a_file_are_refused(tmp_path):

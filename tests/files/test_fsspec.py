@@ -786,6 +786,15 @@ def test_a_pipe_is_refused_as_what_it_is():
         Local.locate(b"/dev/fd/%d" % reading)
 
 
+def test_a_dash_is_not_taken_for_the_name_of_a_copy(fs, files, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    fs.pipe("/body", b"body")
+    assert "standard output" in files("get", "/body", "-", code=2).stderr
+    assert not (tmp_path / "-").exists()
+    files("get", "/body", "./-")
+    assert (tmp_path / "-").read_bytes() == b"body"
+
+
 @pytest.mark.parametrize("name", ["/dev/fd/{}", "/proc/self/fd/{}", "link"])
 def test_the_file_behind_a_descriptor_is_not_replaced(fs, files, tmp_path, name):
     fs.pipe("/body", b"body")

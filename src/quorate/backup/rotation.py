@@ -14,6 +14,7 @@ from typing import Final
 
 from quorate.errors import ConfigurationError
 from quorate.host.folder_sync import sync_folder
+from quorate.host.writing import is_stream
 
 FULL: Final = ".backup"
 INCREMENT: Final = ".increment"
@@ -91,6 +92,8 @@ def rotating(folder: Path, cluster_id: str) -> Iterator[Path]:
     cluster = cluster_id[:8]
     with ExitStack() as stack:
         with _explained(folder):
+            if is_stream(folder):
+                raise ConfigurationError(f"{folder} cannot hold backups; name a folder")
             if not folder.exists():
                 folder.mkdir(mode=0o700)
                 sync_folder(folder.absolute().parent)

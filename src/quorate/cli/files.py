@@ -172,6 +172,8 @@ def get(volume: Volume, remote: tuple[bytes, ...], local: bytes, as_json: bool) 
 
     Exit codes: 0 all was copied; 1 something was not; 2 an option, the folder or a path is wrong.
     """
+    if local == b"-":
+        raise refusal(errno.EINVAL, local, "A copy cannot go to standard output: name a file, or use a mount")
     target = Local.locate(local)
     if target.file is None and os.path.islink(local.rstrip(b"/")):
         raise refusal(errno.EEXIST, local, _DANGLING)
