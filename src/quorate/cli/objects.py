@@ -167,6 +167,9 @@ def call(
     if not name:
         raise ConfigurationError("NAME is empty: name an object")
     words = {WORDS: list(map(_parse, arguments))}
+    named = [parameter for parameter, _, _ in words[WORDS] if parameter is not None]
+    if repeated := [parameter for parameter in named if named.count(parameter) > 1]:
+        raise ConfigurationError(f"{repeated[0]} is given twice: give each parameter once")
     called = method if method.startswith("*") else method + JSON_SUFFIX
     answered = _invoke(directory, timeout, _call(kind, name, called, words), receipt)
     result = _result_of(answered, as_json, [text for _, text, _ in words[WORDS]])

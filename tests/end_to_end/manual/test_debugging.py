@@ -56,6 +56,7 @@ def test_a_class_is_called_inspected_and_reloaded(start_cluster, prices):
         assert f"{word} was sent as text, since it cannot be read as JSON: {cause}" in objects(
             shop, *hold, word, code=1
         )
+    assert "count is given twice" in objects(shop, *hold, "count=1", "count=50", code=2)
     assert "hold(count, buyer)" in objects(shop, "list")
     assert objects(shop, "list", "Event") == "gig\n"
     assert objects(shop, "show", "Event", "gig").startswith('buyers (1 in all)\n  "\\u001b[2J": 2\ntimer 1 at ')
