@@ -33,6 +33,21 @@ def test_fields_and_migrations_are_listed(bank_of):
     assert '"cents" is withdrawn' in bank.plan(BEFORE).changes[-1]
 
 
+def test_an_attribute_without_an_annotation_is_a_field_if_a_method_assigns_it(bank_of):
+    source = "LIMIT = 5\nn = 0\ndef add(self):\n    self.n += 1\n    return self.n\n"
+    renamed = source.replace("n = 0", "m = 0").replace("self.n", "self.m")
+    migration = "def upgrade(self, old): self.m = old.get('n', 0)"
+    bank = bank_of(source)
+    bank["a"].add()
+
+    assert bank.plan(renamed).may_lose_values
+    assert "Account loses `n`" in bank.plan(renamed).warnings[0]
+    for harmless in source.replace("LIMIT = 5", ""), source.replace("n = 0", "n: int = 0"), renamed + migration:
+        assert not bank.plan(harmless).may_lose_values
+    bank.switch(renamed + migration)
+    assert bank["a"].add() == 2
+
+
 def test_classes_and_objections_are_listed(bank_of):
     bank = bank_of(BEFORE)
     assert bank.plan("", HEAD.replace("Account", "Purse")).changes == ["Account: class removed", "Purse: class added"]

@@ -58,7 +58,8 @@ def plan_upgrade(before: Catalogue, infos: Mapping[str, ClassInfo], version: str
         if (history := before.classes.get(name)) is not None:
             comparison = _Comparison(name, info, history, after.classes[name], after.renamed)
             changes += comparison.changes()
-            losses += (*likely_mistakes(history, info), *comparison.losses(), *comparison.repetitions())
+            losses += likely_mistakes(history, info)
+            losses += (*comparison.losses(before.assigned.get(name, [])), *comparison.repetitions())
             unreadable += comparison.unreadable()
             if history.declared is not None and after.classes[name].level <= history.level:
                 losses += hidden_by_properties(name, history.declared.fields, info)
@@ -129,10 +130,13 @@ class _Comparison:
             method = f"{self._title}.{name_of_migration(one.target)}"
             yield f'{method}: migration "{one.name}" is withdrawn, and migrated data is rejected'
 
-    def losses(self) -> Iterator[str]:
-        """Report removed fields that no migration reads."""
-        if lost := self._unread([name for name in self._old if name not in self._new], ""):
-            yield _loss(self._title, lost, [name for name in self._new if name not in self._old], "")
+    def losses(self, assigned: list[str]) -> Iterator[str]:
+        """Report removed fields that no migration reads. *assigned* are the old ones without an annotation."""
+        removed = [name for name in self._old if name not in self._new]
+        removed += (name for name in assigned if name not in self._new and name not in self._info.unannotated)
+        if lost := self._unread(removed, ""):
+            added = [name for name in (*self._new, *self._info.assigned) if name not in (*self._old, *assigned)]
+            yield _loss(self._title, lost, added, "")
         for name, changes in self._records.items():
             target = self._target_of(name)
             for one in changes:
