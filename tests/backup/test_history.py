@@ -4,11 +4,13 @@ import asyncio
 import io
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 from msgspec import msgpack
 from msgspec.structs import replace
 
+from quorate.backup.history import collection
 from quorate.backup.history.archive import Archive, anchor_for
 from quorate.backup.history.debugging import debug
 from quorate.backup.history.playback import Playback
@@ -187,15 +189,20 @@ def test_the_debugger_runs_a_dropped_operation(shop):
 
 
 @pytest.mark.parametrize(("lost", "code"), [(2, 0), (3, 8)])
-def test_a_gap_is_reported_and_followed_by_a_full_backup(shop, lost, code):
+def test_lost_batches_are_a_gap_whose_ends_can_be_restored(shop, tmp_path, lost, code):
     for _ in range(4):
         shop.send(b"add 1")
     for log in shop.logs[:lost]:
         log.trim(0)
-    assert shop.back_up(code=code)["file"].endswith(".backup" if code else ".increment")
+    made = shop.back_up(code=code)
+    assert (made["has_batches"], made["gap"] is None) == (not code, not code)
     shop.send(b"add 1")
     shop.back_up()
-    assert len(shop.spans()) == (2 if code else 1)
+    assert len(shop.spans()) == 1
+    ends = made["after"] + 1, made["sequence_number"] + 1
+    assert [shop.restored_total(f"end-{end}", "--before", end) for end in ends] == [0, 4]
+    inside = shop.run("restore", tmp_path / "inside", "--before", ends[0] + 1, code=2 if code else 0)
+    assert ("--before {} or --before {}".format(*ends) in inside.stderr) == bool(code)
     assert results(shop.history(code=code)) == list("5" if code else "12345")
 
 
@@ -213,9 +220,8 @@ def test_repeated_gaps_displace_no_old_backup(shop):
     def after_gap():
         for _ in range(4):
             shop.send(b"add 1")
-        for log in shop.logs:
-            log.trim(0)
-        return Path(shop.back_up("--incremental", "--keep", "2", code=8)["file"])
+        with patch.object(collection.Collector, "_start_after", side_effect=collection.Gap("it was restored")):
+            return Path(shop.back_up("--incremental", "--keep", "2", code=8)["file"])
 
     shop.back_up("--keep", "2")
     after_gap()
@@ -267,14 +273,12 @@ def test_no_result_is_shown_or_restored_if_the_replay_differs(shop, tmp_path, mo
     number, execute = shop.send(b"add 1"), CounterService.execute
     shop.back_up()
     monkeypatch.setattr(CounterService, "execute", lambda self, _, context: execute(self, b"add 2", context))
-    assert shop.run("history", code=1).stdout == ""
-    assert "unproven" in shop.run("restore", tmp_path / "past", "--before", number + 1, code=1).stderr
+    assert results(shop.history(code=1)) == ["unproven: the replay differs"]
+    refusal = shop.run("restore", tmp_path / "past", "--before", number + 1, code=1).stderr
+    assert "unproven" in refusal
+    assert "--before 5 or --before 9" in refusal
 
 
 def test_a_halted_cluster_is_a_timeout_and_no_gap(shop):
     shop.client.access.mark = asyncio.Event().wait
     assert "nothing came" in shop.back_up("--incremental", "--timeout", "0.01", code=1)
-
-
-def test_increments_need_the_setting(tmp_path):
-    assert "history_bytes=" in str(Shop(tmp_path, limit=0).back_up(code=2))

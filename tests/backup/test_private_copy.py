@@ -24,6 +24,7 @@ both = pytest.mark.parametrize("is_private", [True, False])
 def restored(path, service, operations, is_private):
     """Yields a function that executes an operation in the state after *operations*, at their time."""
     shop = Shop(path, service=service)
+    shop.client.between = lambda: shop.group.advance(10)  # a large checkpoint is hashed in several turns
     shop.back_up()
     last = max(map(shop.send, operations))
     shop.back_up()

@@ -100,7 +100,7 @@ def test_no_flipped_byte_of_an_increments_batches_passes(shop):
     for at in [*range(start + 7, start + 10), *range(start, len(data) - TRAILER_BYTES, 23)]:
         path.write_bytes(data[:at] + bytes([data[at] ^ 0xC1]) + data[at + 1 :])
         said += shop.run("verify", code=1).output
-    assert "it is damaged before byte" in said
+    assert "one of its blocks is damaged" in said
     assert "its batch " in said
 
 

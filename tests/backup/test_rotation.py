@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.backup.rotation import files_in, path_after_gap, remove_expired, rotating
+from quorate.backup.rotation import EXTRA, files_in, remove_expired, rotating, unscheduled
 from quorate.cli.main import cli
 from quorate.errors import ConfigurationError
 from quorate.folders.member_folders import save_configuration
@@ -42,7 +42,7 @@ def test_other_files_stay_and_the_remains_of_a_killed_run_go(tmp_path):
 def test_regular_backups_continue_during_gaps(tmp_path, day, period, is_extra):
     (tmp_path / "aaaaaaaa-000001-20300110T030000Z.backup").touch()
     (tmp_path / f"aaaaaaaa-000002-203001{day:02}T035500Z.extra.backup").touch()
-    path = path_after_gap(tmp_path / f"aaaaaaaa-000003-203001{day:02}T040000Z.backup", period)
+    path = unscheduled(tmp_path / f"aaaaaaaa-000003-203001{day:02}T040000Z.backup", period, EXTRA)
     assert path.name.endswith(".extra.backup") == is_extra
 
 

@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from quorate.admin.backups import Backups, FullBackup
 from quorate.backup.classes import UNKNOWN_VERSION
 from quorate.backup.history.archive import Archive, Span
 from quorate.backup.history.collection import Gap
-from quorate.backup.history.parts import part_of
+from quorate.backup.history.parts import keeps_history, part_of
 from quorate.backup.history.verified import VerifiedFiles
 from quorate.backup.live import Progress
-from quorate.backup.rotation import is_older, path_after_gap, remove_expired, rotating
+from quorate.backup.rotation import EXTRA, INTERIM, is_older, remove_expired, rotating, unscheduled
 from quorate.errors import BackupRefused
 from quorate.host.writing import put_in_place
+
+CHAIN_MAX: Final = 500
+"""The most increments that build on one full backup. Each run and each restore reads the changes of them all."""
 
 
 class Schedule(NamedTuple):
@@ -60,41 +63,41 @@ class _Run(NamedTuple):
 
     def add(self) -> Added:
         keep, is_incremental, full_after = self.schedule
-        if is_incremental:
-            self.backups.require_history()
-        archive, span, gap = self._judge(), None, None
+        archive, span, gap, path = self._judge(), None, None, self.path
         # A new full backup may displace the only file that has a version.
         self.backups.add_sources(archive.sources_of({version for part in archive.parts for version in part.needs}))
         try:
             span = archive.latest() if archive.files else None
             if is_incremental and span and not (full_after and is_older(span[0].path, self.path, full_after)):
-                return Added(self._increment(span), None, None, [])
+                if span[-1].has_state and len(span) <= CHAIN_MAX:
+                    return self._increment(span)
+                path = unscheduled(path, full_after, INTERIM)
         except (BackupRefused, Gap) as error:
-            gap = str(error)
-        path = path_after_gap(self.path, full_after) if gap and is_incremental else self.path
+            gap, path = str(error), unscheduled(path, full_after, EXTRA) if is_incremental else path
         with put_in_place(path, may_replace=False) as out:
             full = self.backups.full(out, path, stable=False)
-            if not full.header.configuration.settings.history_bytes or (keep == 1 and not is_incremental):
-                gap = None  # no history is kept
-            elif span and span[-1].keeps_history and gap is None and keep != 1:
+            has_history = keeps_history(full.header.configuration.settings) and (keep != 1 or path != self.path)
+            if not has_history and not is_incremental:
+                gap = None
+            elif has_history and span and span[-1].keeps_history and gap is None:
                 try:
-                    self.backups.increment(path, span, full.header)
+                    self.backups.increment(self.path, span, full.header)
                 except Gap as error:
                     gap = str(error)
         self.verified.recall(path, lambda: part_of(path, full.header, full.summary.needed_versions))
         return Added(self._judge(), full, gap, [])
 
-    def _increment(self, span: Span, *, may_retry: bool = True) -> Archive:
+    def _increment(self, span: Span, *, may_retry: bool = True) -> Added:
         """Add an increment. Raises Gap if it lacks a class version, unless a new full backup would lack that too."""
-        self.backups.increment(self.path, span)
+        gap = self.backups.increment(self.path, span)
         archive = self._judge()
         lacking = set(archive.lacking_versions(archive.latest()))
         if may_retry and lacking - {UNKNOWN_VERSION} and self.backups.obtain(lacking):
             archive.latest()[-1].path.unlink()
             return self._increment(span, may_retry=False)
         if avoidable := lacking - (span[0].needs - {UNKNOWN_VERSION}):
-            raise Gap(f"its batches need version {min(avoidable)} of the classes, which could not be fetched")
-        return archive
+            raise Gap(f"it needs version {min(avoidable)} of the classes, which could not be fetched")
+        return Added(archive, None, gap, [])
 
     def _judge(self) -> Archive:
         def report(share: float, what: str) -> None:

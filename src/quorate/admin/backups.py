@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 from collections.abc import Awaitable, Callable, Collection, Iterable
+from contextlib import ExitStack
 from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple, TypeVar
 
@@ -18,14 +19,13 @@ from quorate.backup.classes import UNKNOWN_VERSION, has_versions, sources_of
 from quorate.backup.fetching import Fetcher
 from quorate.backup.file import BackupReader
 from quorate.backup.history.archive import Span
-from quorate.backup.history.collection import Collector
+from quorate.backup.history.collection import Collector, inner_nodes
 from quorate.backup.live import NONCE_BITS, PAUSE_SECONDS, LiveBackup, Progress, Result, Tell
 from quorate.backup.rotation import INCREMENT
 from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in
 from quorate.backup.verification import Anchor, Summary, verify
 from quorate.client.aio import AsyncClient
-from quorate.errors import ConfigurationError
 from quorate.folders.folder import client_folder_of
 from quorate.host.writing import put_in_place
 from quorate.monitor.survey import class_versions_of
@@ -78,29 +78,25 @@ class Backups:
         lacking = (made := attempt()).summary.lacking_versions
         return attempt() if lacking and not stable and self.obtain(lacking) else made
 
-    def require_history(self) -> None:
-        """Raise ConfigurationError unless the replicas keep their batches."""
+    def increment(self, path: Path, span: Span, end: BackupReader | None = None) -> str | None:
+        """Continue *span* up to the new backup *end*, or else up to now. Returns why the new file lacks its batches,
+        if that is a gap. Raises Gap and BackupRefused."""
 
-        async def is_kept() -> bool:
-            async with connect(self._directory, self._timeout) as client:
-                return await Collector(client, self.tell, self._timeout).is_history_kept()
-
-        if not asyncio.run(is_kept()):
-            raise ConfigurationError(
-                f"the replicas keep no history: run `quorate settings {self._directory} history_bytes=10000000000`. "
-                'It needs a durability other than "memory"'
-            )
-
-    def increment(self, path: Path, span: Span, end: BackupReader | None = None) -> None:
-        """Continue *span* up to the new backup *end*, or else up to now. Raises Gap."""
-
-        def make(client: AsyncClient, beside: _Beside) -> Awaitable[list[int]]:
+        async def make(client: AsyncClient, beside: _Beside) -> str | None:
             collector = Collector(client, self.tell, self._timeout, beside, self._nonce)
-            return collector.collect(out, span[-1].end, self._key_pair, end)
+            try:
+                if end is None:
+                    return await collector.collect(out, span, self._key_pair, earlier)
+                await collector.lead_up_to(out, span, self._key_pair, end)
+                return None
+            finally:
+                self.liars.update(collector.liars)
 
         archived = {version for part in span for version in part.sources}
-        with put_in_place(path.with_suffix(INCREMENT), may_replace=False) as out:
-            self.liars.update(asyncio.run(self._run(out, make, archived)))
+        with put_in_place(path.with_suffix(INCREMENT), may_replace=False) as out, ExitStack() as stack:
+            if end is None:
+                earlier = stack.enter_context(inner_nodes(span))
+            return asyncio.run(self._run(out, make, archived))
 
     def obtain(self, lacking: Collection[str]) -> bool:
         """Try to get versions that a new file lacks, as after an upgrade during the backup. Return whether another

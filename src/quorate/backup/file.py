@@ -40,12 +40,12 @@ MAGIC: Final = b"\x89QRT-BAK"
 INCREMENT_MAGIC: Final = b"\x89QRT-INC"
 HEADER: Final = Struct(">8sIII")
 _CHECKSUM: Final = slice(8, 12)
-_LENGTH: Final = Struct(">Q")
+LENGTH: Final = Struct(">Q")
 _NODE: Final = Struct(">cI")
 _CHILD: Final = Struct(f">I{DIGEST_SIZE}s")
 _COUNT: Final = Struct(">I")
 TRAILER_BYTES: Final = 32
-_CHILDREN_MAX: Final = 1 << 16
+CHILDREN_MAX: Final = 1 << 16
 _DEPTH_MAX: Final = 16
 _INNER: Final[bytes] = NodeKind.INNER.value
 _LEAF: Final[bytes] = NodeKind.LEAF.value
@@ -80,7 +80,7 @@ def canonical_tables(tables: TablesSnapshot) -> bytes:
 class BackupWriter:
     """Writes a backup file. The caller must verify the nodes and add them in order."""
 
-    magic = MAGIC
+    magic, format = MAGIC, FORMAT
 
     def __init__(
         self,
@@ -94,12 +94,13 @@ class BackupWriter:
         self._hash = sha256()
         self.written = 0
         encoded = _encode(description)
-        header = HEADER.pack(self.magic, 0, 1 if supplement is None else FORMAT, len(encoded))
+        version = 1 if supplement is None and self.format == FORMAT else self.format
+        header = HEADER.pack(self.magic, 0, version, len(encoded))
         checksum = crc32(header + encoded).to_bytes(4, "big")
         self._write(header[: _CHECKSUM.start] + checksum + header[_CHECKSUM.stop :] + encoded)
         self._write_block(canonical_tables(tables))
-        if supplement is not None:
-            self._write_block(_encode(sign(encoded, supplement, makers)))
+        if version > 1:
+            self._write_block(b"" if supplement is None else _encode(sign(encoded, supplement, makers)))
 
     def add(self, kind: NodeKind, data: bytes) -> None:
         """Append a node. Nodes must come in path order, parents before children."""
@@ -113,7 +114,7 @@ class BackupWriter:
         self._file.flush()
 
     def _write_block(self, data: bytes) -> None:
-        self._write(_LENGTH.pack(len(data)))
+        self._write(LENGTH.pack(len(data)))
         self._write(data)
 
     def _write(self, data: bytes) -> None:
@@ -129,7 +130,7 @@ class BackupReader:
     signatures of the digest and the supplement are checked by `verification.verify`.
     """
 
-    magic = MAGIC
+    magic, format = MAGIC, FORMAT
 
     def __init__(self, file: BinaryIO, name: str) -> None:
         self._file = file
@@ -137,15 +138,18 @@ class BackupReader:
         self._hash = sha256()
         self.size: Final = os.fstat(file.fileno()).st_size
         self.position = 0
-        version, encoded = self._read_header()
+        self.version, encoded = self._read_header()
         self.description: Final = self._decode_description(encoded)
         self.configuration: Final = self._read_configuration()
         self.tables: Final = self._read_tables()
-        signed = Signed(_encode(Supplement()), ()) if version == 1 else self._read_signed()
+        block = b"" if self.version == 1 else self._read_block()
+        has_supplement = bool(block) or self.version == FORMAT
+        signed = self._decode_signed(block) if has_supplement else Signed(_encode(Supplement()), ())
         self.supplement: Final = self._decode_supplement(signed.supplement)
         self.signatures: Final = signed.signatures
-        self.statement: Final = None if version == 1 else statement(encoded, signed.supplement)
+        self.statement: Final = statement(encoded, signed.supplement) if has_supplement else None
         """The bytes that `signatures` sign, or None if the file has no supplement."""
+        self._unsought: list[Path] = [] if self.description.service_digest == EMPTY else [()]
 
     def leaves(self) -> Iterator[tuple[Path, bytes]]:
         """Yield the leaves in path order. The file is fully verified only once the iterator is exhausted."""
@@ -164,6 +168,18 @@ class BackupReader:
             unread += reversed(children)
         self._end()
 
+    def seek_node(self, path: Path, with_leaves: bool) -> tuple[NodeKind, bytes]:
+        """Return one node unverified, in place of `leaves`; an empty leaf if there is none. Paths must ascend. Leaves
+        on the way are not read, nor is this one unless *with_leaves*."""
+        while self._unsought and self._unsought[-1] <= path:
+            at = self._unsought.pop()
+            kind, data = self._read_node(at, skips_leaf=at != path or not with_leaves)
+            if kind is NodeKind.INNER:
+                self._unsought += reversed([(*at, n) for n, one in enumerate(child_digests(data)) if one != EMPTY])
+            if at == path:
+                return kind, data
+        return NodeKind.LEAF, b""
+
     def _read_header(self) -> tuple[int, bytes]:
         header = self._read(HEADER.size) if self.size >= HEADER.size else b""
         if header[:8] == INCREMENT_MAGIC != self.magic:
@@ -175,9 +191,9 @@ class BackupReader:
         blank = header[: _CHECKSUM.start] + bytes(4) + header[_CHECKSUM.stop :]
         if crc32(blank + encoded) != checksum:
             raise self.refused("its header is rotten")
-        if not 1 <= version <= FORMAT:
+        if not 1 <= version <= self.format:
             raise ConfigurationError(
-                f"{self.name} has format {version}; this version of Quorate reads formats 1 to {FORMAT}: "
+                f"{self.name} has format {version}; this version of Quorate reads formats 1 to {self.format}: "
                 "use a newer version"
             )
         return version, encoded
@@ -205,9 +221,9 @@ class BackupReader:
             raise self.refused("its client and access tables are not those that are vouched for")
         return tables
 
-    def _read_signed(self) -> Signed:
+    def _decode_signed(self, encoded: bytes) -> Signed:
         try:
-            return msgspec.msgpack.decode(self._read_block(), type=Signed)
+            return msgspec.msgpack.decode(encoded, type=Signed)
         except (msgspec.DecodeError, RecursionError) as error:
             raise self.refused(f"its supplement is none: {error}") from None
 
@@ -217,9 +233,12 @@ class BackupReader:
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise self.refused(f"its supplement is none: {str(error)[:200]}") from None
 
-    def _read_node(self, path: Path) -> tuple[NodeKind, bytes]:
+    def _read_node(self, path: Path, skips_leaf: bool = False) -> tuple[NodeKind, bytes]:
         at = self.position
         tag, length = _NODE.unpack(self._read(_NODE.size))
+        if tag == _LEAF and skips_leaf:
+            self.position = self._file.seek(self.position + length)
+            return NodeKind.LEAF, b""
         body = self._read(length)
         if tag == _LEAF:
             return NodeKind.LEAF, body
@@ -237,7 +256,7 @@ class BackupReader:
         self.position = self.size
 
     def _read_block(self) -> bytes:
-        return self._read(_LENGTH.unpack(self._read(_LENGTH.size))[0])
+        return self._read(LENGTH.unpack(self._read(LENGTH.size))[0])
 
     def _read(self, length: int) -> bytes:
         if length > self.size - TRAILER_BYTES - self.position:
@@ -273,7 +292,7 @@ def _unpack_children(body: bytes) -> bytes | None:
     """Decode the output of `_pack_children`. Returns None if it is malformed or not canonical."""
     count = int.from_bytes(body[: _COUNT.size], "big")
     entries = body[_COUNT.size :]
-    if len(body) < _COUNT.size or len(entries) % _CHILD.size or count > _CHILDREN_MAX:
+    if len(body) < _COUNT.size or len(entries) % _CHILD.size or count > CHILDREN_MAX:
         return None
     node = bytearray(count * DIGEST_SIZE)
     last = -1

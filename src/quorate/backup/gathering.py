@@ -6,7 +6,7 @@ file order: by path, parents before children.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from heapq import heappop, heappush
 from typing import Final, NamedTuple
 
@@ -29,9 +29,11 @@ class Node(NamedTuple):
 
 
 class Gathering:
-    """Tracks which nodes of a tree are missing, requested and received."""
+    """Tracks which nodes of a tree are missing, requested and received. *earlier* returns the inner nodes of
+    an earlier tree, or no bytes: subtrees that it has too are left out."""
 
-    def __init__(self, service_digest: bytes) -> None:
+    def __init__(self, service_digest: bytes, earlier: Callable[[Path], bytes] = lambda path: b"") -> None:
+        self._earlier = earlier
         self._wanted: list[Path] = []
         self._vouched: dict[Path, bytes] = {}
         """The expected digest of each missing node."""
@@ -76,8 +78,10 @@ class Gathering:
         self._here[path] = Node(path, kind, data)
         self._waiting_bytes += len(data)
         if kind is NodeKind.INNER:
+            known = dict(enumerate(child_digests(self._earlier(path))))
             for child, part in enumerate(child_digests(data)):
-                self._want((*path, child), part)
+                if part != known.get(child):
+                    self._want((*path, child), part)
         return True
 
     def come_out(self) -> Iterator[Node]:

@@ -19,7 +19,7 @@ from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import Epochs, Voucher, public_part
 from quorate.backup.differences import Difference
 from quorate.backup.file import BackupWriter, Description, describe
-from quorate.backup.gathering import Gathering
+from quorate.backup.gathering import Gathering, Node
 from quorate.backup.large_nodes import complete
 from quorate.backup.supplement import Supplement
 from quorate.backup.verification import may_sign, without_trust
@@ -53,6 +53,7 @@ class Progress(NamedTuple):
 
 
 Tell = Callable[[Progress], None]
+_Write = Callable[[Node], None]
 
 
 class Offer(NamedTuple):
@@ -112,7 +113,7 @@ class LiveBackup:
         self._unreadable: set[int] = set()
         """Replicas whose checkpoint has a form that this version does not know."""
         self._changed = asyncio.Event()
-        self._nodes = 0
+        self._nodes = self._bytes = 0
         self._watch: asyncio.Timeout | None = None
 
     async def run(self, file: BinaryIO, as_it_is: bool) -> Result:
@@ -235,12 +236,16 @@ class LiveBackup:
         file.seek(0)
         file.truncate()
         writer = BackupWriter(file, self._describe(offer), offer.tables, *self._signed_supplement(offer.tables))
-        gathering = Gathering(offer.service_digest)
-        self._nodes = 0
+        if not await self._gather(offer, Gathering(offer.service_digest), lambda one: writer.add(one.kind, one.data)):
+            return 0
+        writer.end()
+        return writer.written
+
+    async def _gather(self, offer: Offer, gathering: Gathering, write: _Write) -> bool:
+        """Pass a checkpoint's nodes to *write* in path order. Returns whether all came."""
+        self._nodes = self._bytes = 0
         number = offer.target.sequence_number
-        tasks = [
-            asyncio.create_task(self._ask_on(replica, number, gathering, writer)) for replica in self._believable()
-        ]
+        tasks = [asyncio.create_task(self._ask_on(replica, number, gathering, write)) for replica in self._believable()]
         waiting = set(tasks)
         try:
             while waiting and not gathering.is_complete:
@@ -249,10 +254,7 @@ class LiveBackup:
                     task.result()
         finally:
             await _cancel(waiting)
-        if not gathering.is_complete:
-            return 0
-        writer.end()
-        return writer.written
+        return gathering.is_complete
 
     def _describe(self, offer: Offer) -> Description:
         certificate = tuple(frame for _, frame in sorted(self._frames[offer.target].items()))
@@ -267,7 +269,7 @@ class LiveBackup:
                     return supplement, [key_pair]
         return None, []
 
-    async def _ask_on(self, replica: int, number: int, gathering: Gathering, writer: BackupWriter) -> None:
+    async def _ask_on(self, replica: int, number: int, gathering: Gathering, write: _Write) -> None:
         """Fetch nodes from one replica until the tree is complete or the replica stops serving them."""
         strikes = busy = 0
         while not gathering.is_complete and strikes < STRIKES_MAX and busy < BUSY_MAX:
@@ -277,7 +279,7 @@ class LiveBackup:
                 await self._changed.wait()
                 continue
             pieces = await self._ask_for_nodes(replica, number, paths)
-            came = self._take_in(replica, pieces, gathering, writer) if pieces is not None else 0
+            came = self._take_in(replica, pieces, gathering, write) if pieces is not None else 0
             gathering.give_back(paths)
             self._changed.set()
             if replica in self._liars or (pieces is not None and pieces.answer == BackupAnswer.NOT_HELD):
@@ -311,7 +313,7 @@ class LiveBackup:
 
         return await complete(pieces, ask)
 
-    def _take_in(self, replica: int, pieces: Pieces, gathering: Gathering, writer: BackupWriter) -> int:
+    def _take_in(self, replica: int, pieces: Pieces, gathering: Gathering, write: _Write) -> int:
         """Verify received nodes and write those that are next. Returns the number received, or 0 if any is invalid."""
         if len(pieces.paths) != len(pieces.data):
             if pieces.answer == BackupAnswer.GIVEN:
@@ -322,10 +324,11 @@ class LiveBackup:
                 self._liars.add(replica)
                 return 0
         for node in gathering.come_out():
-            writer.add(node.kind, node.data)
+            write(node)
+            self._bytes += len(node.data)
         if pieces.paths:
             self._nodes += len(pieces.paths)
-            self._advance("fetching", writer.written)
+            self._advance("fetching", self._bytes)
         return len(pieces.paths)
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path as FilePath
 from typing import Final, NamedTuple
@@ -123,11 +123,15 @@ class Restored(NamedTuple):
 
 
 def load_backup(
-    reader: BackupReader, anchor: Anchor, tell: Callable[[int], None], filling: stored.Filling | None
+    reader: BackupReader,
+    anchor: Anchor,
+    tell: Callable[[int], None],
+    filling: stored.Filling | None,
+    merged: Iterable[tuple[Path, bytes]] | None = None,
 ) -> tuple[Summary, State]:
     """Verify a backup, and load its checkpoint into *filling*, or into memory."""
     leaves: dict[Path, bytes] = {}
-    summary = verify(reader, anchor, leaves.__setitem__ if filling is None else filling.take, tell)
+    summary = verify(reader, anchor, leaves.__setitem__ if filling is None else filling.take, tell, merged)
     state = State(summary.sequence_number, reader.tables, reader.description.service_digest, leaves)
     if filling is not None:
         filling.end(state.service_digest)

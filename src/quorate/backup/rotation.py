@@ -18,8 +18,11 @@ from quorate.host.writing import is_stream
 
 FULL: Final = ".backup"
 INCREMENT: Final = ".increment"
-_EXTRA: Final = ".extra"
-_NAME: Final = r"-\d+-\d{8}T\d{6}Z\.(backup|extra\.backup|increment)"
+EXTRA: Final = ".extra"
+"""Marks a full backup after a gap. These are counted separately, or a gap at every run would displace all old ones."""
+INTERIM: Final = ".interim"
+"""Marks a full backup that only shortens a chain. It is not counted, and stays as long as the backup before it."""
+_NAME: Final = r"-\d+-\d{8}T\d{6}Z\.((extra\.|interim\.)?backup|increment)"
 _LOCK: Final = ".backup.lock"
 """The folder itself is not locked: it may be the client's, which locks it to save a new configuration."""
 _DAY_SECONDS: Final = 86_400
@@ -58,21 +61,22 @@ def is_older(path: Path, new: Path, seconds: float) -> bool:
     return abs((now - made).total_seconds()) >= seconds
 
 
-def path_after_gap(path: Path, period: float | None) -> Path:
-    """Return *path*, marked as an extra backup if the last regular one is under *period* seconds old (default: a day).
-
-    Extra backups are counted separately, or a gap at every run would displace all old backups within minutes."""
+def unscheduled(path: Path, period: float | None, mark: str) -> Path:
+    """Return *path*, with *mark* if the last regular backup is under *period* seconds old (default: a day)."""
     regular = [one for one in files_in(path.parent, path.name) if _is_regular(one)]
     is_due = not regular or is_older(regular[-1], path, period or _DAY_SECONDS)
-    return path if is_due else path.with_suffix(_EXTRA + FULL)
+    return path if is_due else path.with_suffix(mark + FULL)
 
 
 def remove_expired(files: list[Path], usable: Collection[Path], keep: int) -> list[Path]:
     """Remove old *files* after a full backup, and return them. The last *keep* regular backups that are *usable* stay,
     and up to *keep* extra ones among them: the new one, and those with the most increments."""
+    if INTERIM in files[-1].suffixes:
+        return []
     regular = [at for at, path in enumerate(files) if _is_regular(path) and path in usable]
     first = regular[-keep] if keep <= len(regular) else 0
-    bases = [at for at, path in enumerate(files) if at >= first and path.suffix == FULL and path in usable]
+    counted = (at for at, path in enumerate(files) if path.suffix == FULL and INTERIM not in path.suffixes)
+    bases = [at for at in counted if at >= first and files[at] in usable]
     extras = [files[start:end] for start, end in pairwise(bases) if start not in regular]
     room = keep if _is_regular(files[-1]) else keep - 1
     surplus = sorted(extras, key=len)[::-1][room:]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path as FilePath
 from typing import NamedTuple, TypeVar
@@ -29,6 +29,8 @@ from quorate.messages.tree import Path
 from quorate.services.registry import describe
 
 _Reader = TypeVar("_Reader", bound=BackupReader)
+_Take = Callable[[Path, bytes], None]
+_Leaves = Iterable[tuple[Path, bytes]]
 
 
 class OtherCluster(BackupRefused):
@@ -248,10 +250,11 @@ def check_signatures(reader: BackupReader, anchor: Anchor) -> tuple[list[int], U
 
 
 def verify(
-    reader: BackupReader, anchor: Anchor, take: Callable[[Path, bytes], None], tell: Callable[[int], None]
+    reader: BackupReader, anchor: Anchor, take: _Take, tell: Callable[[int], None], merged: _Leaves | None = None
 ) -> Summary:
     """Verify a backup's signatures and contents, and return its summary. *take* is called with each leaf, which must
-    not be used until this returns. *tell* is called with the number of bytes read.
+    not be used until this returns. *tell* is called with the number of bytes read. For an increment, *merged* has
+    the verified leaves of the state at its end.
 
     Raises BackupRefused."""
     theirs = reader.configuration
@@ -261,7 +264,7 @@ def verify(
     count_keys = describe(theirs.service).count_keys
     version, has_versions = reader.supplement.first_version, classes.has_versions(theirs.service)
     needed = set([] if tail is None else tail.versions)
-    for path, data in reader.leaves():
+    for path, data in reader.leaves() if merged is None else merged:
         take(path, data)
         leaves, size, keys = leaves + 1, size + len(data), keys + (count_keys(path, data) if count_keys else 0)
         if has_versions:

@@ -105,7 +105,7 @@ _fingerprint = click.option(
 @click.option(
     "--incremental",
     is_flag=True,
-    help="FILE is a folder: add the batches since its last file. It needs the setting history_bytes.",
+    help="FILE is a folder: add what has changed since its last file, and with history_bytes the batches.",
 )
 @click.option("--full-after", type=Seconds(), help="With --incremental: make a full backup if the last is this old.")
 @click.option(
@@ -162,7 +162,7 @@ def backup(
 
     Exit codes: 0 FILE can be restored; 1 it was refused, timed out, or lacks a version of the classes; 2 DIRECTORY or
     FILE is wrong; 7 made for a repair, but some results differ from the acknowledged ones; 8 the folder's history has
-    a gap, and a full backup was made; 9 FILE was written, but may lack acknowledged operations.
+    a gap before the new file; 9 FILE was written, but may lack acknowledged operations.
     """
     directory = directories[0]
     is_offline = len(directories) > 1 or is_replicas_folder(directory)
@@ -205,13 +205,13 @@ def _add_to_folder(directory: Path, folder: Path, schedule: Schedule, timeout: f
         archive, full, gap, removed = add_to_folder(backups, folder, schedule)
     span, liars = archive.latest(), sorted(backups.liars)
     if full is None:
-        report_increment(span[-1], liars, as_json)
+        report_increment(span[-1], liars, as_json, gap)
     else:
         result = full.result._replace(liars=liars)
         report_backup(span[0].path, full.summary, backups.anchor, result, removed, as_json, gap)
     print_remarks(archive)
     if gap is not None:
-        Terminal().warn(f"the history has a gap before this full backup: {gap}")
+        Terminal().warn(f"the history has a gap before this backup: {gap}")
     refuse_lacking(folder, archive.lacking_versions(span))
     if gap is not None:
         raise SystemExit(ExitCode.GAP)
@@ -445,7 +445,7 @@ def _restore_past(
             )
     if as_json:
         more = {"last_sequence_number": restorer.last, "time": restorer.last_time, "is_private": is_private}
-        print_json(restored_as_object(span[0].path, restored) | more)
+        print_json(restored_as_object(restorer.loaded.path, restored) | more)
         return
     say(f"{directory}: restored and verified up to batch {restorer.last}, {iso_time(restorer.last_time)}")
     if is_private:

@@ -6,10 +6,10 @@ import gc
 import json
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import chdir, closing, contextmanager, nullcontext
 from dataclasses import dataclass, field
-from itertools import pairwise
+from itertools import groupby, pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile, gettempdir
 from typing import Any, Final, NamedTuple, TextIO
@@ -18,10 +18,12 @@ import click
 
 from quorate.backup import classes, stored
 from quorate.backup.history.archive import Archive, Span
-from quorate.backup.history.entries import Chronicle, Entry
+from quorate.backup.history.entries import Chronicle, Entry, unproven_entries
+from quorate.backup.history.increment import IncrementReader
 from quorate.backup.history.parts import Part
-from quorate.backup.history.playback import Playback
+from quorate.backup.history.playback import Playback, ReplayDiffers, last_state
 from quorate.backup.history.positions import Order, Position, files_between, order_of, position_after, time_of
+from quorate.backup.verification import open_as
 from quorate.cli.common.archives import (
     COLLECT,
     Moment,
@@ -38,12 +40,16 @@ from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.exit_codes import ExitCode
+from quorate.messages.access import decode_rows
+from quorate.services.registry import describe
 from quorate.text.wording import printable
 
 _TEXT_MAX: Final = 300
 """Maximum length of an operation or a result, except in JSON."""
 _CLIENTS_MAX: Final = 50
 """Maximum number of clients that are suggested for `--client`."""
+_Calls = Iterator[tuple[int, int, list[str], Iterable[Entry]]]
+"""The number, time, clients and operations of each batch."""
 
 
 class _Query(NamedTuple):
@@ -65,6 +71,8 @@ class _Seen:
 
     has_match: bool = False
     clients: set[str] = field(default_factory=set)
+    difference: ReplayDiffers | None = None
+    """The first replay that differed."""
 
     def explain(self, query: _Query) -> None:
         if self.has_match or (query.as_json and query.client is None):  # an export often has nothing new
@@ -144,6 +152,8 @@ def history(
             wanted = _range_of(archive, since, until, after)
             has_gap = since is not None and after is None and _begins_later(archive, wanted)
             has_gap |= _list(archive, wanted, query, seen, out)
+        if seen.difference is not None:
+            raise seen.difference
         if archive.problems:
             raise BackupRefused("the list may be incomplete, as some files are unusable")
         if until is None:
@@ -154,10 +164,10 @@ def history(
 
 
 @contextmanager
-def _playback(archive: Archive, span: Span) -> Iterator[Playback]:
-    configuration = archive.header_of(span[0]).configuration
+def _playback(archive: Archive, span: Span, after: int) -> Iterator[Playback]:
+    configuration = archive.header_of(last_state(span, after)).configuration
     with stored.filling(configuration, Path(gettempdir())) as filling:
-        yield Playback(archive, span, filling)
+        yield Playback(archive, span, filling, after)
 
 
 def _debug(archive: Archive, position: Position, out: TextIO) -> None:
@@ -167,8 +177,8 @@ def _debug(archive: Archive, position: Position, out: TextIO) -> None:
         raise ConfigurationError("--debug is for a cluster with your own replicated classes")
     number, index = position.number, position.place or 0
     span = span_until(archive, position, with_its_batch=True)
-    click.echo(f"replaying from batch {span[0].end.number} to {number}", err=True)
-    with _playback(archive, span) as playback:
+    click.echo(f"replaying from batch {last_state(span, number - 1).end.number} to {number}", err=True)
+    with _playback(archive, span, number - 1) as playback:
         debug(playback, number, index, out)
 
 
@@ -192,12 +202,12 @@ def _range_of(archive: Archive, since: Moment | None, until: Moment | None, afte
 def _begins_later(archive: Archive, wanted: _Range) -> bool:
     """Whether the history begins after the start of the range. If so, warn."""
     if is_late := wanted.start < order_of(archive, position_after(archive.spans[0][0])):
-        _warn_of_gap(archive.spans[0])
+        _warn_of_gap(archive.spans[0][0])
     return is_late
 
 
-def _warn_of_gap(span: Span) -> None:
-    Terminal().warn(f"the history just before batch {span[0].end.number} ({iso_time(span[0].time)}) is missing")
+def _warn_of_gap(part: Part) -> None:
+    Terminal().warn(f"the history just before batch {part.end.number} ({iso_time(part.time)}) is missing")
 
 
 def _list(archive: Archive, wanted: _Range, query: _Query, seen: _Seen, out: TextIO) -> bool:
@@ -213,45 +223,87 @@ def _list(archive: Archive, wanted: _Range, query: _Query, seen: _Seen, out: Tex
     has_gap = False
     for at, span in enumerate(archive.spans):
         if at and overlaps(archive.spans[at - 1][-1], span[0]):
-            _warn_of_gap(span)
+            _warn_of_gap(span[0])
             has_gap = True
-        if parts := [part for before, part in pairwise(span) if not part.is_full and overlaps(before, part)]:
-            needed = files_between(span, parts[0].start.number, parts[-1].end.number)
-            _list_span(archive, needed, wanted, query, seen, out)
-            gc.collect()  # two states need not fit in memory
+        parts = [part for before, part in pairwise(span) if not part.is_full and overlaps(before, part)]
+        for has_batches, run in ((key, list(group)) for key, group in groupby(parts, lambda part: part.has_batches)):
+            if has_batches:
+                needed = files_between(span, run[0].start.number, run[-1].end.number)
+                _list_span(archive, needed, run[0].start.number, wanted, query, seen, out)
+            else:
+                _warn_of_gap(run[-1])
+                has_gap = True
     return has_gap
 
 
-def _list_span(archive: Archive, span: Span, wanted: _Range, query: _Query, seen: _Seen, out: TextIO) -> None:
+def _list_span(
+    archive: Archive, span: Span, after: int, wanted: _Range, query: _Query, seen: _Seen, out: TextIO
+) -> None:
+    """Print the operations after the batch *after*. Where a replay differs, go on from the next stored state."""
+
+    def show(part: Part, calls: _Calls) -> None:
+        with TemporaryFile("w+", encoding="utf-8") as unproven:
+            unproven.writelines(_lines(archive, part, calls, wanted, query, seen))
+            unproven.seek(0)
+            # On a terminal, the progress bar moves down for what is written to standard error.
+            target = sys.stderr if out.isatty() and sys.stderr.isatty() else out
+            for line in unproven:
+                target.write(line)
+            target.flush()
+
+    def replay(after: int) -> int:
+        """Return the batch up to which the results were shown."""
+        with _playback(archive, span, after) as playback, closing(Chronicle(playback.executor, service)) as chronicle:
+            for part in playback.increments:
+                try:
+                    show(part, _replayed(playback, chronicle, part, query.client))
+                except ReplayDiffers as error:
+                    seen.difference = seen.difference or error.with_traceback(None)
+                    return part.start.number
+        return span[-1].end.number
+
     service = archive.anchor.configuration.service
-    with _playback(archive, span) as playback, closing(Chronicle(playback.executor, service)) as chronicle:
-        for part in playback.increments:
-            with TemporaryFile("w+", encoding="utf-8") as unproven:
-                unproven.writelines(_lines(archive, playback, chronicle, part, wanted, query, seen))
-                unproven.seek(0)
-                # On a terminal, the progress bar moves down for what is written to standard error.
-                target = sys.stderr if out.isatty() and sys.stderr.isatty() else out
-                for line in unproven:
-                    target.write(line)
-                target.flush()
+    if describe(service).narrator is not None:  # it tells more, the more of the past it has seen
+        after = max((part.end.number for part in span if not part.has_batches), default=span[0].end.number)
+    while after < span[-1].end.number:
+        shown = replay(after)
+        gc.collect()  # two states need not fit in memory
+        after = next((one for one in span if one.has_state and one.end.number > shown), span[-1]).end.number
+        for before, part in pairwise(span):
+            if shown <= part.start.number < after and not part.is_full:
+                show(part, _not_replayed(before, part))
 
 
-def _lines(
-    archive: Archive, playback: Playback, chronicle: Chronicle, part: Part, wanted: _Range, query: _Query, seen: _Seen
-) -> Iterator[str]:
+def _replayed(playback: Playback, chronicle: Chronicle, part: Part, client: str | None) -> _Calls:
     executor = playback.executor
-    rank = archive.timelines.index(part.timeline)
-    prefix = f"{part.timeline[:8]}:" if query.as_json or len(archive.timelines) > 1 else ""
     for number, batch, skips in playback.batches(part):
         chronicle.step(batch, skips)
+        grants = [executor.grant_of(request.client) for request in batch.requests]
+        clients = [grant.name for grant in grants if grant is not None]
+        yield number, time_of(batch, executor.agreed_time), clients, chronicle.entries(number, client)
+
+
+def _not_replayed(before: Part, part: Part) -> _Calls:
+    with open_as(IncrementReader, part.path) as reader:
+        grants = {row.grant.public_key: row.grant for row in decode_rows(reader.tables.access)}
+        agreed, service = before.agreed_time, reader.configuration.service
+        for number, batch, _ in reader.batches():
+            agreed = agreed.after(batch.time, reader.tables.state_format)
+            agreed = agreed.reset() if number in part.resets else agreed
+            entries = list(unproven_entries(batch, grants, service))
+            yield number, time_of(batch, agreed), [entry.client for entry in entries], entries
+
+
+def _lines(archive: Archive, part: Part, calls: _Calls, wanted: _Range, query: _Query, seen: _Seen) -> Iterator[str]:
+    rank = archive.timelines.index(part.timeline)
+    prefix = f"{part.timeline[:8]}:" if query.as_json or len(archive.timelines) > 1 else ""
+    for number, time, clients, entries in calls:
         if wanted.start < (rank, number + 1, 0) and (rank, number, 0) < wanted.stop:
-            grants = (executor.grant_of(request.client) for request in batch.requests)
-            seen.clients.update(grant.name for grant in grants if grant is not None)
-            for entry in chronicle.entries(number, query.client):
+            seen.clients.update(clients)
+            for entry in (one for one in entries if query.client in (None, one.client, one.key)):
                 is_wanted = wanted.start <= (rank, number, entry.place) < wanted.stop
                 if is_wanted and any(map(query.grep.search, (entry.operation, entry.result))):
                     seen.has_match = True
-                    time = time_of(batch, executor.agreed_time)
                     yield _line(f"{prefix}{number}.{entry.place}", time, entry, query) + "\n"
 
 

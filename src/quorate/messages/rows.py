@@ -33,10 +33,21 @@ _decode_leaf: Final = msgpack.Decoder(list[Raw]).decode
 _decode_key: Final = msgpack.Decoder(bytes).decode
 
 
+def changed_rows(before: bytes, after: bytes) -> bytes:
+    """Return the rows that differ between two non-empty leaves of a table. Raises DecodeError and ValueError."""
+    old, new = _rows_of(before), _rows_of(after)
+    gone = [(key,) for key in old if key not in new]
+    return msgpack.encode([*gone, *(row for row in new.items() if old.get(row[0]) != row[1])])
+
+
+def _rows_of(leaf: bytes) -> dict[bytes, Raw]:
+    parts = _decode_leaf(leaf)
+    return dict(zip(map(_decode_key, parts[::2]), parts[1::2], strict=True))
+
+
 def apply_rows(leaf: bytes, changes: Iterable[bytes]) -> bytes:
     """Return a table's non-empty *leaf* after *changes*, oldest first. Values are copied without being decoded."""
-    parts = _decode_leaf(leaf)
-    rows = dict(zip(map(_decode_key, parts[::2]), parts[1::2], strict=True))
+    rows = _rows_of(leaf)
     for row in chain.from_iterable(map(_decode_rows, changes)):
         if row.value:
             rows[row.key] = row.value

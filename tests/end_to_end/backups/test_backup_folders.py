@@ -89,7 +89,7 @@ class Bank:
     def upgrade(self, random):
         self.version += 1
         self.write_classes()
-        quorate(self.site, "upgrade", "c", "bank")
+        quorate(self.site, "upgrade", "c", "bank", "--yes")
         self.balances = {name: balance * (self.version + 1) for name, balance in self.balances.items()}
 
     def set_time_back(self, random):

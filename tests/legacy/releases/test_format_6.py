@@ -106,7 +106,9 @@ def test_folders_restart_and_upgrade_and_their_history_goes_on(name, start):
     assert {replica["votes_lost"] for replica in status["replicas"]} == {None}
     done("backup", client, f"{name}-backups", "--incremental")
     verified = json.loads(done("verify", f"{name}-backups", "--keys", client, "--json"))
-    assert ([len(span["files"]) for span in verified["spans"]], verified["problems"]) == ([4], [])
+    assert ([len(span["files"]) for span in verified["spans"]], verified["problems"]) == ([5], [])
+    assert verified["spans"][0]["files"][-1].endswith(".backup")  # the batches lead up to it
+    assert json.loads(done("backup", client, f"{name}-backups", "--incremental", "--json"))["has_batches"]
 
 
 @each_cluster

@@ -41,7 +41,7 @@ class Shop:
     def send(self, *operations: bytes) -> int:
         """Execute a request, and return its sequence number."""
         self._timestamp += 1
-        self.group.submit(self.group.request(operations, self._session, self._timestamp, 1), 0)
+        self.group.submit(self.group.request(operations, self._session, self._timestamp, 1))
         return self.group.core(0).last_executed
 
     def administer(self, operation: AccessOperation) -> None:

@@ -5,18 +5,22 @@ Every command that reads such a folder asks `Archive`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Final
 
+from quorate.backup import classes
 from quorate.backup.file import BackupReader
+from quorate.backup.gathering import Node
+from quorate.backup.history.chain import not_signed, open_chain
 from quorate.backup.history.parts import Part, open_part, read_part
 from quorate.backup.history.verified import VerifiedFiles
 from quorate.backup.rotation import FULL, files_in
 from quorate.backup.verification import Anchor, OtherCluster, anchor_at, anchor_of
 from quorate.errors import BackupRefused, ConfigurationError
+from quorate.messages.tree import NodeKind
 from quorate.objects.code.archive import file_name
 from quorate.text.wording import counted
 
@@ -27,8 +31,8 @@ Span = Sequence[Part]
 
 
 class Archive:
-    """Reads the headers of a folder's files, or if *is_thorough* all their bytes. Files that *verified* knows are not
-    read again. Raises ConfigurationError."""
+    """Reads the headers of a folder's files, or if *is_thorough* all their bytes and the state at the end of each.
+    Files that *verified* knows are not checked again. Raises ConfigurationError."""
 
     def __init__(
         self,
@@ -49,6 +53,7 @@ class Archive:
         self.spans: Final[list[list[Part]]] = []
         self._problems: Final[dict[Path, str]] = {}
         self._foreign: Final = set(files_in(folder)) - set(self.files)
+        intact: dict[Path, Part] = {}
         for done, path in enumerate(self.files):
 
             def tell(share: float, done: int = done) -> None:
@@ -57,18 +62,62 @@ class Archive:
             tell(0)
             read = partial(read_part, path, anchor, tell if is_thorough else None)
             try:
-                self._add(read() if verified is None else verified.recall(path, read))
+                intact[path] = read() if verified is None else verified.recall(path, read)
             except OtherCluster:
                 self._foreign.add(path)
             except (BackupRefused, ConfigurationError) as error:
                 self._problems[path] = str(error)
+        if is_thorough:
+            self._check_states(intact, verified)
+        for part in intact.values():
+            self._add(part)
+        self._versions: Final = {version for part in self.parts for version in part.sources}
+
+    def _check_states(self, intact: dict[Path, Part], verified: VerifiedFiles | None) -> None:
+        """Remove the increments whose changes are wrong from *intact*, and complete the summaries of the others."""
+        for chain in _chains(intact.values()):
+            for path, verdict in self._merge(chain):
+                if isinstance(verdict, str):
+                    self._problems[path] = verdict
+                    del intact[path]
+                else:
+                    intact[path] = verdict
+                if verified is not None:
+                    verified.revise(path, verdict)
+
+    def _merge(self, chain: Span) -> Iterator[tuple[Path, Part | str]]:
+        """Check the states of the increments that were not merged before. Yields each, or what is wrong with it."""
+        first = next((at for at, part in enumerate(chain) if at and not part.is_merged), None)
+        if first is None:
+            return
+        needs, has_versions = (
+            [set(part.needs) for part in chain],
+            classes.has_versions(self.anchor.configuration.service),
+        )
+
+        def take(at: int, node: Node) -> None:
+            if has_versions and node.kind is NodeKind.LEAF:
+                in_force, named = classes.versions_in(node.path, node.data)
+                needs[at].update(named, [in_force] if in_force else [])
+
+        self.report(1, "merging")
+        try:
+            with open_chain(chain) as merged:
+                end = merged.check(first, take)
+        except (BackupRefused, ConfigurationError) as error:
+            yield chain[first].path, str(error)
+            return
+        for at in range(first, end):
+            yield chain[at].path, chain[at]._replace(needs=frozenset(needs[at]), is_merged=True)
+        if end < len(chain):
+            yield chain[end].path, not_signed(chain[end])
 
     def _add(self, part: Part) -> None:
-        if self.spans and self.spans[-1][-1].end == part.start:
+        if self.spans and _continues(self.spans[-1][-1], part):
             self.spans[-1].append(part._replace(timeline=self.spans[-1][0].timeline))
         elif part.is_full:
             self.spans.append([part._replace(timeline=self._timeline_of(part))])
-        elif not self.parts or part.start != self.parts[-1].end:  # one message for a whole run of increments
+        elif not self.parts or not _continues(self.parts[-1], part):  # one message for a whole run of increments
             self._problems[part.path] = (
                 f"{part.path}: no usable file ends at batch {part.start.number}, where it begins"
             )
@@ -89,12 +138,18 @@ class Archive:
     @property
     def notes(self) -> list[str]:
         """What else the operator should know."""
-        if not self._foreign:
-            return []
-        return [
-            f"{counted(len(self._foreign), 'file')} of another, earlier or later cluster, such as "
-            f"{max(self._foreign).name}, cannot be used with these keys"
-        ]
+        notes = []
+        if self._foreign:
+            notes.append(
+                f"{counted(len(self._foreign), 'file')} of another, earlier or later cluster, such as "
+                f"{max(self._foreign).name}, cannot be used with these keys"
+            )
+        if self.spans and not (last := self.spans[-1][-1]).has_state:
+            notes.append(
+                f"{last.path.name} has only batches, so a restore executes them, and needs the libraries of their "
+                "time. The next backup stores the state"
+            )
+        return notes
 
     @property
     def timelines(self) -> list[str]:
@@ -116,12 +171,12 @@ class Archive:
     def lacking_versions(self, parts: Span | None = None) -> list[str]:
         """The class versions that *parts* need, or else any span, and whose source is in no file."""
         needed = {version for span in ([parts] if parts else self.spans) for part in span for version in part.needs}
-        return sorted(needed.difference(*(part.sources for part in self.parts)))
+        return sorted(needed - self._versions)
 
     @cached_property
     def sources(self) -> tuple[bytes, ...]:
         """The files of all class versions in the folder."""
-        return self.sources_of({version for part in self.parts for version in part.sources})
+        return self.sources_of(self._versions)
 
     def sources_of(self, versions: Collection[str]) -> tuple[bytes, ...]:
         """The files of these class versions, each from the newest backup that has it."""
@@ -136,6 +191,21 @@ class Archive:
         """Check a file's signatures again, and return its closed reader."""
         with open_part(part.path, self.anchor) as reader:
             return reader
+
+
+def _continues(before: Part, part: Part) -> bool:
+    return before.end == part.start and (before.has_state or not part.changes_at)
+
+
+def _chains(parts: Iterable[Part]) -> list[list[Part]]:
+    """Return each full backup with the increments whose changes build on it."""
+    chains: list[list[Part]] = []
+    for part in parts:
+        if part.is_full:
+            chains.append([part])
+        elif chains and part.has_state and _continues(chains[-1][-1], part):
+            chains[-1].append(part)
+    return chains
 
 
 def anchor_for(folder: Path, keys: Path | None, fingerprint: str | None) -> Anchor:

@@ -1,29 +1,90 @@
-"""Fetches the batches between two certified checkpoints from a running cluster (BACKUP-4)."""
+"""Fetches the changes and the batches between two certified checkpoints from a running cluster (BACKUP-4, BACKUP-6)."""
 
 from __future__ import annotations
 
 import asyncio
 import time
 from collections import defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
+from pathlib import Path as FilePath
+from tempfile import TemporaryFile
 from typing import BinaryIO
 
 from msgspec import DecodeError, msgpack
 
 from quorate.auth.keys import KeyPair
 from quorate.backup.fetching import ATTEMPTS, Fetcher
-from quorate.backup.file import BackupReader, Description
-from quorate.backup.history.increment import IncrementWriter
-from quorate.backup.history.parts import Point
-from quorate.backup.live import PAUSE_SECONDS, LiveBackup
+from quorate.backup.file import LENGTH, BackupReader
+from quorate.backup.gathering import Gathering, Node
+from quorate.backup.history.archive import Span
+from quorate.backup.history.chain import open_chain
+from quorate.backup.history.changes import Change, change_between
+from quorate.backup.history.increment import IncrementWriter, Start
+from quorate.backup.history.parts import Point, keeps_history
+from quorate.backup.live import PAUSE_SECONDS, LiveBackup, Offer
 from quorate.core.log import open_batch
-from quorate.core.tables import TablesSnapshot, next_seed
+from quorate.core.tables import next_seed
 from quorate.errors import MalformedMessage, QuorateError
 from quorate.messages.history import HISTORY, Interval
+from quorate.messages.tree import NodeKind, Path
 
 
 class Gap(QuorateError):
     """The history cannot be continued."""
+
+
+class _BatchesLost(Gap):
+    """The state can still be continued."""
+
+
+class _Spool:
+    """Blocks in a temporary file, as they may not fit in memory."""
+
+    def __init__(self, file: BinaryIO) -> None:
+        self._file, self._size = file, 0
+
+    def add(self, block: bytes) -> int:
+        """Append a block, and return its offset."""
+        at, self._size = self._size, self._size + LENGTH.size + len(block)
+        self._file.write(LENGTH.pack(len(block)) + block)
+        return at
+
+    def read(self, at: int) -> bytes:
+        self._file.seek(at)
+        return self._file.read(LENGTH.unpack(self._file.read(LENGTH.size))[0])
+
+    def clear(self) -> None:
+        self._size = self._file.seek(0)
+
+    def __iter__(self) -> Iterator[bytes]:
+        at = 0
+        while at < self._size:
+            yield (block := self.read(at))
+            at += LENGTH.size + len(block)
+
+
+@contextmanager
+def _spool(folder: FilePath) -> Iterator[_Spool]:
+    with TemporaryFile(dir=folder) as file:
+        yield _Spool(file)
+
+
+@contextmanager
+def inner_nodes(span: Span) -> Iterator[Callable[[Path], bytes]]:
+    """Yield a lookup of the verified inner nodes at the end of *span*. Raises BackupRefused."""
+    with _spool(span[0].path.parent) as spool:
+        with open_chain(span) as chain:
+            offsets = {node.path: spool.add(node.data) for node in chain.nodes(with_leaves=False)}
+        yield lambda path: spool.read(offsets[path]) if path in offsets else b""
+
+
+def _changes(span: Span, nodes: _Spool) -> Iterator[Change]:
+    with open_chain(span) as chain:
+        for block in nodes:
+            path, kind, data = msgpack.decode(block, type=tuple[Path, bytes, bytes])
+            yield change_between(chain.node(path), Node(path, NodeKind(kind), data))
 
 
 def _verified(interval: Interval, body: bytes) -> list[bytes] | None:
@@ -41,37 +102,73 @@ def _verified(interval: Interval, body: bytes) -> list[bytes] | None:
 class Collector(LiveBackup):
     """Makes one increment."""
 
-    async def is_history_kept(self) -> bool:
-        """Whether the current settings keep history. Raises RequestFailed."""
-        async with self._patiently():
-            await self._client.access.mark()  # the client's folder may have missed a change of settings
-        settings = self._client.configuration.settings
-        return settings.history_bytes > 0 and settings.durability != "memory"
+    @property
+    def liars(self) -> set[int]:
+        """The replicas that sent invalid data."""
+        return self._liars
 
-    async def collect(self, file: BinaryIO, start: Point, key_pair: KeyPair, end: BackupReader | None) -> list[int]:
-        """Write the batches from *start* to the backup *end*, or else to a new checkpoint. Returns the replicas that
-        sent invalid data. Raises Gap and RequestFailed."""
-        if start.incarnation != self._configuration.incarnation:
+    async def collect(self, file: BinaryIO, span: Span, key: KeyPair, earlier: Callable[[Path], bytes]) -> str | None:
+        """Write what has changed since *span*, whose inner nodes are *earlier*. Returns why batches that the replicas
+        should have kept are missing. Raises Gap and RequestFailed."""
+        start, gap, folder = self._start_after(span), None, span[0].path.parent
+        has_batches = span[-1].keeps_history and keeps_history(self._configuration.settings)
+        # Replicas hold a checkpoint only while they are asked for it, so the folder is read afterwards.
+        with _spool(folder) as nodes, _spool(folder) as history:
+            async with self._patiently():
+                offer = await self._fetch_changed(earlier, nodes)
+                if offer.target.sequence_number <= start.number:
+                    raise Gap("the cluster has not come as far as the last file")
+                try:
+                    if has_batches:
+                        await self._fetch_history(start, offer.target.sequence_number, offer.tables.seed, history)
+                except _BatchesLost as error:
+                    has_batches, gap = False, str(error)
+                    history.clear()
+            writer = IncrementWriter(file, self._describe(offer), offer.tables, *self._signed_supplement(offer.tables))
+            writer.add_contents(Start(start.number, start.seed, True, has_batches), _changes(span, nodes), history)
+        writer.sign_and_end(key)
+        return gap
+
+    async def lead_up_to(self, file: BinaryIO, span: Span, key: KeyPair, end: BackupReader) -> None:
+        """Write the batches between *span* and the new full backup *end*. Raises Gap and RequestFailed."""
+        start = self._start_after(span)
+        if end.description.sequence_number <= start.number:
+            raise Gap("the cluster has not come as far as the last file")
+        with _spool(span[0].path.parent) as history:
+            async with self._patiently():
+                await self._fetch_history(start, end.description.sequence_number, end.tables.seed, history)
+            writer = IncrementWriter(file, end.description, end.tables, *self._signed_supplement(end.tables))
+            writer.add_contents(Start(start.number, start.seed, False, True), (), history)
+        writer.sign_and_end(key)
+
+    def _start_after(self, span: Span) -> Point:
+        if span[-1].end.incarnation != self._configuration.incarnation:
             raise Gap("the cluster was restored, repaired or reset after the last file")
-        async with self._patiently():
-            description, tables = await self._new_checkpoint() if end is None else (end.description, end.tables)
-            writer = IncrementWriter(file, description, tables, *self._signed_supplement(tables))
-            number, seed, seconds = start.number, start.seed, defaultdict[int, float](float)
-            while number < description.sequence_number:
-                interval, batches = await self._fetch_interval(number, seconds)
-                if interval.seed != seed:
-                    break
-                writer.add_interval(interval, batches)
-                number, seed = interval.last, interval.last_seed
-                self._advance(f"collecting batch {number:,} of {description.sequence_number:,}")
-        if (number, seed) != (description.sequence_number, tables.seed):
-            raise Gap("the cluster's batches do not continue the last file")
-        writer.sign_and_end(key_pair)
-        return sorted(self._liars)
+        return span[-1].end
 
-    async def _new_checkpoint(self) -> tuple[Description, TablesSnapshot]:
-        offer = await self._survey(await self._pass_checkpoint())
-        return self._describe(offer), offer.tables
+    async def _fetch_changed(self, earlier: Callable[[Path], bytes], nodes: _Spool) -> Offer:
+        def write(node: Node) -> None:
+            nodes.add(msgpack.encode((node.path, node.kind.value, node.data)))
+
+        lowest = await self._pass_checkpoint()
+        while True:
+            offer = await self._survey(lowest)
+            if await self._gather(offer, Gathering(offer.service_digest, earlier), write):
+                return offer
+            nodes.clear()
+
+    async def _fetch_history(self, start: Point, last: int, last_seed: bytes, history: _Spool) -> None:
+        number, seed, seconds = start.number, start.seed, defaultdict[int, float](float)
+        while number < last:
+            interval, batches = await self._fetch_interval(number, seconds)
+            if interval.seed != seed:
+                break
+            for block in (msgpack.encode(interval), *batches):
+                history.add(block)
+            number, seed = interval.last, interval.last_seed
+            self._advance(f"collecting batch {number:,} of {last:,}")
+        if (number, seed) != (last, last_seed):
+            raise Gap("the cluster's batches do not continue the last file")
 
     async def _fetch_interval(self, after: int, seconds: defaultdict[int, float]) -> tuple[Interval, list[bytes]]:
         """Fetch the batches from the replica that has taken the fewest *seconds* so far, to avoid slow ones."""
@@ -92,7 +189,7 @@ class Collector(LiveBackup):
                         self._liars.add(replica)
             await asyncio.sleep(PAUSE_SECONDS)
             await self._client.access.mark()  # an outage is no gap: wait for its end, or time out
-        raise Gap(
+        raise _BatchesLost(
             f"too few replicas have the batches after {after}; if history was on, collect more often or raise "
             "history_bytes"
         )

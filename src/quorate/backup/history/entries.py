@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple, Protocol
 
 from msgspec import Struct
@@ -15,7 +15,7 @@ from quorate.core.log import OpenBatch
 from quorate.core.ports import Context, Service
 from quorate.core.state import ExecutedRequest
 from quorate.errors import MalformedMessage
-from quorate.messages.access import AuditorOperation, ChangeMembers, Refused, decode_operation, decode_result
+from quorate.messages.access import AuditorOperation, ChangeMembers, Grant, Refused, decode_operation, decode_result
 from quorate.messages.approvals import DIGITS
 from quorate.messages.members import Membership, decode_members
 from quorate.messages.protocol import Outcome
@@ -114,6 +114,15 @@ class Chronicle:
         if result is None:
             return describe_operation(self._service, operation), why, True
         return describe_exchange(self._service, operation, result)
+
+
+def unproven_entries(batch: OpenBatch, grants: Mapping[bytes, Grant], service: str) -> Iterator[Entry]:
+    """Yield the calls of a batch without executing it. So duplicates and refused requests are among them."""
+    calls = ((request, operation) for request in batch.requests for operation in request.operations)
+    for place, (request, operation) in enumerate(calls):
+        if request.session and (grant := grants.get(request.client)) is not None:
+            texts = describe_operation(service, operation), "unproven: the replay differs"
+            yield Entry(place, grant.name, request.client.hex(), grant.owner or None, *texts, False, False)
 
 
 def _describe_administration(encoded: bytes, answer: bytes | None, executor: Executor) -> tuple[str, str, bool] | None:

@@ -12,6 +12,7 @@ from quorate.backup.file import BackupReader
 from quorate.backup.history.increment import IncrementReader
 from quorate.backup.rotation import FULL
 from quorate.backup.verification import Anchor, check_signatures, compare, open_as, verify
+from quorate.config import Settings
 from quorate.core.administration import ACTIONS
 from quorate.core.agreed_time import AgreedTime
 from quorate.core.approvals import Approvals
@@ -47,11 +48,23 @@ class Part(NamedTuple):
     """The class versions that a restore needs. They are known only if all its bytes were read."""
     timeline: str = ""
     """Names its history in positions; `Archive` sets it. It is the incarnation, unless that has used numbers twice."""
+    root: bytes = b""
+    """The certified digest of the service's tree at its end."""
+    changes_at: int = 0
+    """The offset of an increment's changes; 0 if it has only batches."""
+    has_batches: bool = True
+    is_merged: bool = False
+    """Whether the state that its changes make was checked. Until then `needs` lacks what that state needs."""
 
     @property
     def is_full(self) -> bool:
-        """Whether it holds a state, rather than batches."""
+        """Whether it needs no other file."""
         return self.path.suffix == FULL
+
+    @property
+    def has_state(self) -> bool:
+        """Whether its end can be restored without a replay."""
+        return self.is_full or self.changes_at > 0
 
     @property
     def time(self) -> int:
@@ -93,22 +106,28 @@ def part_of(path: Path, reader: BackupReader, needs: Iterable[str]) -> Part:
         digest=description.digest,
         agreed_time=AgreedTime(tables.time, tables.proposed_time),
         resets=frozenset(),
-        keeps_history=reader.configuration.settings.history_bytes > 0,
+        keeps_history=keeps_history(reader.configuration.settings),
         sources=frozenset(classes.versions_among(reader.supplement.sources)),
         needs=frozenset(needs),
+        root=description.service_digest,
     )
+
+
+def keeps_history(settings: Settings) -> bool:
+    """Whether replicas with these settings keep their batches."""
+    return settings.history_bytes > 0 and settings.durability != "memory"
 
 
 def _read_increment(path: Path, reader: IncrementReader, tell: Callable[[float], None] | None) -> Part:
     def batches(tell: Callable[[float], None]) -> Iterator[OpenBatch]:
-        for number, batch, skips in reader.batches(first):
+        for number, batch, skips in reader.batches():
             tell(reader.position / reader.size)
             if skips.is_skipped(number, batch.digest) is not True:
                 yield batch
 
-    first, approvals = reader.read_interval(), Approvals()
+    first, changes_at, approvals = reader.start, reader.position, Approvals()
     approvals.restore(reader.tables.approvals)
-    changes = [entry for entry in approvals.log if entry.sequence_number > first.after]
+    changes = [entry for entry in approvals.log if entry.sequence_number > first.number]
     named = set() if tell is None else set(classes.versions_named(batches(tell), reader.configuration, reader.tables))
     if approvals.policy.needed > 1 and all(entry.action != ACTIONS[RequireApprovals] for entry in changes):
         # One member may name any version, but the replicas load only approved ones.
@@ -116,6 +135,8 @@ def _read_increment(path: Path, reader: IncrementReader, tell: Callable[[float],
         named &= {approvals.policy.version, *permitted}
     part = part_of(path, reader, named)
     return part._replace(
-        start=Point(part.end.incarnation, first.after, first.seed),
+        start=Point(part.end.incarnation, first.number, first.seed),
+        changes_at=changes_at if first.has_changes else 0,
+        has_batches=first.has_batches,
         resets=frozenset(entry.sequence_number for entry in changes if entry.action == ACTIONS[ResetTime]),
     )

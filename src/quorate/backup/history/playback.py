@@ -13,32 +13,67 @@ from pathlib import Path
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes, stored
 from quorate.backup.history.archive import Archive, Span
+from quorate.backup.history.chain import open_chain
 from quorate.backup.history.increment import IncrementReader
-from quorate.backup.history.parts import Part, read_part
+from quorate.backup.history.parts import Part, open_part, read_part
 from quorate.backup.history.positions import time_of
-from quorate.backup.replay import Executor, State
+from quorate.backup.replay import Executor, State, configuration_after
 from quorate.backup.restore import Choices, Restorer, load_backup
-from quorate.backup.verification import Summary, open_as, open_backup
+from quorate.backup.verification import Summary, open_as
 from quorate.config import Settings
 from quorate.core.guard import Skipping
 from quorate.core.log import OpenBatch
 from quorate.core.ports import Service
-from quorate.errors import BackupRefused
+from quorate.errors import BackupRefused, ConfigurationError
+from quorate.messages.tree import NodeKind
 from quorate.objects.engine.service import ObjectsService
 from quorate.services.loading import load_service
 
 
-class Playback:
-    """Loads the full backup with which *span* begins, to execute its increments."""
+class ReplayDiffers(BackupRefused):
+    """An intact increment's batches give another state here than at the replicas."""
 
-    def __init__(self, archive: Archive, span: Span, filling: stored.Filling | None, *, unpacks: bool = False) -> None:
-        self._archive, self._span = archive, span
-        self.increments = [part for part in span if not part.is_full]
-        with open_backup(span[0].path) as reader:
-            self.summary, state = load_backup(
-                reader, archive.anchor, lambda at: archive.report(at / reader.size, "loading"), filling
-            )
-        configuration = reader.configuration
+
+def last_state(span: Span, number: int) -> Part:
+    """Return the newest file that has a state up to the batch *number*, or else the first."""
+    return next((part for part in reversed(span) if part.has_state and part.end.number <= number), span[0])
+
+
+def _ends_of(part: Part) -> str:
+    return f"its two ends, with --before {part.start.number + 1} or --before {part.end.number + 1}"
+
+
+def _load(archive: Archive, span: Span, filling: stored.Filling | None) -> tuple[Summary, State]:
+    """Verify and load the state at the end of *span*."""
+    with open_part(span[-1].path, archive.anchor) as reader:
+        if span[-1].is_full:
+            return load_backup(reader, archive.anchor, lambda at: archive.report(at / reader.size, "loading"), filling)
+        for done, part in enumerate(span[1:]):
+            archive.report(done / len(span), "verifying")
+            read_part(part.path, archive.anchor, lambda share: None)
+        archive.report(1, "loading")
+        with open_chain(span) as chain:
+            leaves = ((node.path, node.data) for node in chain.nodes() if node.kind is NodeKind.LEAF)
+            summary, state = load_backup(reader, archive.anchor, lambda at: None, filling, leaves)
+    # An auditor's file does not name the first version, and neither does the state before the first call.
+    return summary._replace(version=summary.version or archive.header_of(span[0]).supplement.first_version), state
+
+
+class Playback:
+    """Loads the newest state that *span* has up to the batch *after*, to execute the increments that follow it."""
+
+    def __init__(
+        self, archive: Archive, span: Span, filling: stored.Filling | None, after: int = 0, *, unpacks: bool = False
+    ) -> None:
+        first = span.index(last_state(span, after))
+        self._archive, self._span = archive, span[first:]
+        self.increments = [part for part in span[first + 1 :] if not part.is_full]
+        for part in self.increments:
+            if not part.has_batches:
+                raise ConfigurationError(f"{part.path} has no batches, so it restores only {_ends_of(part)}")
+        base = max(at for at in range(first + 1) if span[at].is_full)
+        self.summary, state = _load(archive, span[base : first + 1], filling)
+        configuration = self.summary.configuration
         self.module = None
         """The module of the replicated classes, if it had to be written to the current folder."""
         if unpacks or classes.module_of(configuration.service) is None:
@@ -64,13 +99,14 @@ class Playback:
 
         read_part(part.path, self._archive.anchor, lambda share: tell(part.start.number, f"verifying, {share:.0%}"))
         with open_as(IncrementReader, part.path) as reader:
-            for number, batch, skips in reader.batches(reader.read_interval()):
+            for number, batch, skips in reader.batches():
                 tell(number, f"replaying batch {number:,}")
                 yield number, batch, skips
         if self.executor.checkpoint != (part.end.number, part.digest):
-            raise BackupRefused(
+            raise ReplayDiffers(
                 f"{part.path}: its replay does not reach the state that the replicas signed, so results after batch "
                 f"{part.start.number} are unproven: use the versions of Python, Quorate and the libraries that they ran"
+                + (f". No replay is needed to restore {_ends_of(part)}" if part.has_state else "")
             )
 
     def steps(self) -> Iterator[tuple[int, OpenBatch, Skipping]]:
@@ -90,7 +126,10 @@ class PastRestorer(Restorer):
         newest = next(part for part in reversed(archive.parts) if part.end.incarnation == span[0].end.incarnation)
         self.origin, self.sources = str(archive.folder), archive.sources
         self._chain = archive.header_of(newest).configuration.chain
-        self.last, self.last_time = last, span[0].time
+        self.loaded = last_state(span, last)
+        """The file whose state is loaded. Only the batches after it are executed."""
+        self._configuration = configuration_after(self.loaded.end.number, archive.header_of(self.loaded).configuration)
+        self.last, self.last_time = last, self.loaded.time
         """The number and time of the last batch that is restored."""
 
     def filling(self, near: Path) -> AbstractContextManager[stored.Filling | None]:
@@ -102,7 +141,7 @@ class PastRestorer(Restorer):
         return super().filling(near)
 
     def _replay(self, filling: stored.Filling | None, last: int) -> Playback:
-        playback = Playback(self._archive, self._span, filling, unpacks=True)
+        playback = Playback(self._archive, self._span, filling, self.last, unpacks=True)
         self._module = self._module or playback.module
         for number, batch, skips in playback.steps():
             if number > last:
@@ -113,7 +152,7 @@ class PastRestorer(Restorer):
         return playback
 
     def state(self, filling: stored.Filling | None = None) -> tuple[Summary, State]:
-        """Return the summary of the full backup, and the state after the batch `last`."""
+        """Return the summary of the file that is loaded, and the state after the batch `last`."""
         playback = self._replay(filling, self.last)
         service, version = playback.executor.service, playback.summary.version
         if isinstance(service, ObjectsService) and version and service.version_in_force is None:

@@ -87,7 +87,7 @@ def _clock_readings(archive: Archive, time: int) -> Iterator[tuple[Position, int
             # (TIME-3). That takes longer than the step.
             lowest = before.time - (part.time - before.time) - AHEAD_MAX
             may_have_time = part.resets or part.agreed_time.proposed or lowest <= time <= part.time
-            readings = _readings_in(archive, before, part) if may_have_time else []
+            readings = _readings_in(archive, before, part) if may_have_time and part.has_batches else []
             yield from readings or [(Position(part.end.number, part.timeline), part.time)]
 
 
@@ -96,7 +96,7 @@ def _readings_in(archive: Archive, before: Part, part: Part) -> list[tuple[Posit
     agreed, readings = before.agreed_time, []
     try:
         with open_as(IncrementReader, part.path) as reader:
-            for number, batch, _ in reader.batches(reader.read_interval()):
+            for number, batch, _ in reader.batches():
                 archive.report(reader.position / reader.size, f"looking for the time in {part.path.name}")
                 agreed = agreed.after(batch.time, reader.tables.state_format)
                 agreed = agreed.reset() if number in part.resets else agreed

@@ -31,7 +31,7 @@ class VerifiedFiles:
 
     def __init__(self, folder: Path, configuration: ClusterConfiguration) -> None:
         self._path: Final = verified_path(folder, configuration.cluster_id)
-        self._judge: Final = f"{quorate.__version__} {configuration.incarnation}"
+        self._judge: Final = f"{quorate.__version__} {configuration.incarnation} {len(Part._fields)}"
         self._verdicts: _Verdicts = {}
         with suppress(OSError, DecodeError, KeyError):
             record = msgpack.decode(
@@ -51,6 +51,10 @@ class VerifiedFiles:
         if isinstance(verdict := self._verdicts[key], str):
             raise BackupRefused(verdict)
         return verdict._replace(path=path)
+
+    def revise(self, path: Path, verdict: Part | str) -> None:
+        """Record what a check together with other files has found."""
+        self._verdicts[_key_of(path)] = verdict
 
     def save(self) -> None:
         """Write the verdicts on the files that still exist. If that fails, the next run only takes longer."""

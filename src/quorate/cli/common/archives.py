@@ -19,6 +19,7 @@ from quorate.cli.common.reading_bar import reading_bar
 from quorate.cli.common.terminal import Terminal
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.text.units import parse_timestamp
+from quorate.text.wording import counted
 
 COLLECT: Final = "`quorate backup --incremental` adds the latest batches"
 Moment = Position | int
@@ -103,7 +104,9 @@ def usable(archive: Archive) -> str:
 
 def _describe(span: Span) -> str:
     first, last = (f"{part.end.number} ({iso_time(part.time)})" for part in (span[0], span[-1]))
-    return f"from batch {first} to {last}, incarnation {span[0].end.incarnation[:8]}"
+    count = sum(not part.has_batches for part in span)
+    limit = f"; of {counted(count, 'increment')} without batches, only the ends" if count else ""
+    return f"from batch {first} to {last}, incarnation {span[0].end.incarnation[:8]}{limit}"
 
 
 def verify_folder(folder: Path, keys: Path | None, fingerprint: str | None, as_json: bool) -> None:
@@ -114,6 +117,7 @@ def verify_folder(folder: Path, keys: Path | None, fingerprint: str | None, as_j
         spans = [
             {"incarnation": span[0].end.incarnation, "first": span[0].end.number, "last": span[-1].end.number}
             | {"first_time": span[0].time, "last_time": span[-1].time, "files": [str(part.path) for part in span]}
+            | {"without_batches": [str(part.path) for part in span if not part.has_batches]}
             for span in archive.spans
         ]
         remarks = {"problems": archive.problems, "notes": archive.notes}

@@ -21,16 +21,18 @@ from quorate.text.wording import counted
 _KILOBYTE: Final = 1000
 
 
-def report_increment(part: Part, liars: list[int], as_json: bool) -> None:
+def report_increment(part: Part, liars: list[int], as_json: bool, gap: str | None) -> None:
     """Print the outcome of an incremental backup."""
     size, after, last = part.path.stat().st_size, part.start.number, part.end.number
     if as_json:
         place = {"incarnation": part.end.incarnation, "after": after, "sequence_number": last, "time": part.time}
-        print_json({"file": str(part.path), "file_bytes": size, **place, "liars": liars, "gap": None})
+        more = {"has_batches": part.has_batches, "liars": liars, "gap": gap}
+        print_json({"file": str(part.path), "file_bytes": size, **place, **more})
         return
-    say(f"{part.path}: {size_text(size)}, read back and verified; batches {after + 1} to {last}, {iso_time(part.time)}")
+    held = f"batches {after + 1} to {last}" if part.has_batches else f"the changes up to batch {last}"
+    say(f"{part.path}: {size_text(size)}, read back and verified; {held}, {iso_time(part.time)}")
     if liars:
-        say(f"  {_replicas(liars)} sent batches that do not match the signed checkpoint: see `quorate status`")
+        say(f"  {_replicas(liars)} sent data that does not match the signed checkpoint: see `quorate status`")
 
 
 def report_backup(

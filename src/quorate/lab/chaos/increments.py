@@ -99,7 +99,7 @@ class Increments(BaseWorkload):
         except QuorateError as error:
             self._tell(str(error))
             return
-        if "after" in made:
+        if made.get("has_batches"):
             self._spans.setdefault(made["incarnation"], []).append(
                 (range(made["after"], made["sequence_number"]), made["time"])
             )
