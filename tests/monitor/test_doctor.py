@@ -57,6 +57,12 @@ def test_a_healthy_cluster_leaves_only_its_backup_unknown(cluster_folder: Cluste
     assert exit_code(checks) == 0
 
 
+def test_links_without_tls_are_not_called_unencrypted(cluster_folder: ClusterFolder) -> None:
+    checks = examine(evidence_of(cluster_folder, answers_of(4)))
+    [findings] = [check.findings for check in checks if check.name == "certificates"]
+    assert [one.text for one in findings] == ["there are none, as the cluster does not use TLS"]
+
+
 @pytest.mark.parametrize(
     ("change", "code", "questions", "words"),
     [

@@ -312,7 +312,7 @@ def _organisations(case: _Case) -> Trial:
 
 def _certificates(case: _Case) -> Trial:
     if case.evidence.configuration.settings.transport != "tls":
-        return Trial(True, [Finding("note", "there are none: links are authenticated, and not encrypted")])
+        return Trial(True, [Finding("note", "there are none, as the cluster does not use TLS")])
     ending = [*diagnosis.certificates(case.replicas), *case.evidence.own_certificate]
     refused = [*bad_certificates(case.replicas), *refused_client(case.replicas)]
     return Trial(case.is_complete, _all("now", refused) + _all("soon", ending))
