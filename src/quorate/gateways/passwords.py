@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import re
 import shlex
 from collections.abc import Callable
@@ -28,9 +29,10 @@ def password_path(folder: Path, name: str = PASSWORD_FILE) -> Path:
 
 
 def how_to_make(folder: Path, name: str = PASSWORD_FILE) -> str:
-    """The instruction for making the file with a password or token."""
+    """The instruction for making the file with a password or token. It also works for root, who is refused too."""
     path = shlex.quote(str(password_path(folder, name).absolute()))
-    return f"As the gateway's user, run: (umask 077; openssl rand -hex 16 > {path})"
+    command = f"(umask 077; openssl rand -hex 16 > {path} && chown {os.geteuid()} {path})"
+    return f"As the gateway's user or root, run: {command}"
 
 
 def check_exposure(address: Address, folder: Path, name: str, *, has_tls: bool, allow_plaintext: bool) -> None:

@@ -1,11 +1,16 @@
 """A gateway without a password or token serves only its own user."""
 
+import os
 import subprocess
 import sys
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import httpx
 import pytest
 
+from quorate.gateways.passwords import how_to_make, read_password
 from quorate.local.addresses import LOOPBACK, free_ports
 from support import scraping
 from support.clusters import eventually
@@ -41,6 +46,28 @@ def codes(user, port, *commands):
 
 def follow_remedy(refusal):
     subprocess.run(refusal.partition("run: ")[2].splitlines()[0], shell=True, check=True)
+
+
+@contextmanager
+def acting_as(user):
+    os.seteuid(user)
+    try:
+        yield
+    finally:
+        os.seteuid(ROOT)
+
+
+def test_a_gateway_of_another_user_can_read_the_password_that_root_has_made():
+    need_root()
+    with TemporaryDirectory(dir="/tmp") as name:  # other users cannot enter pytest's folders
+        folder = Path(name)
+        (folder / "cluster.toml").touch()
+        os.chown(folder, OTHER, -1)
+        with acting_as(OTHER):
+            remedy = how_to_make(folder)
+        follow_remedy(remedy)
+        with acting_as(OTHER):
+            assert read_password(folder)
 
 
 def test_redis(start_cluster, helpers, tmp_path):
