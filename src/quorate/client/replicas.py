@@ -20,8 +20,7 @@ from quorate.errors import AuthenticationFailed, ClusterReplaced, PermissionDeni
 from quorate.host.manual import MANUAL
 from quorate.messages.protocol import Inspect
 from quorate.messages.reasons import CERTIFICATE_CODES, Code
-from quorate.net.connection import OUTDATED
-from quorate.net.handshake import CLIENT_KEY_SHARE, NO_KEY_SHARE
+from quorate.net.handshake import CLIENT_KEY_SHARE, NO_KEY_SHARE, OUTDATED
 from quorate.net.links import Dialer, Identity, Link, LinkHandler, LinkLimits
 from quorate.net.switchboard import Switchboard, switchboard_if_compiled
 from quorate.net.tls import Credentials

@@ -23,7 +23,6 @@ CLOSED_HERE: Final = "closed here"
 CLOSED_THERE: Final = "closed by the other side"
 FRAME_TOO_LARGE: Final = "frame too large"
 INVALID_RECORD: Final = "invalid record"
-OUTDATED: Final = "state format 7 shuts out its release: install 0.7 there"
 _CLOSE_SECONDS: Final = 1.0
 """Time allowed for flushing queued frames when a link is closed."""
 _LARGE_BYTES: Final = 8 << 10

@@ -153,6 +153,8 @@ _THEIR_CODES: Final = _CODES | {
     Refusal.UNKNOWN_KEY: Code.OWN_KEY_REFUSED,
     Refusal.CERTIFICATE: Code.OWN_CERTIFICATE_REFUSED,
 }
+OUTDATED: Final = "a release before 0.7, which state format 7 shuts out: install 0.7 there"
+"""Why a peer is refused, or loses its link."""
 _BETWEEN: Final = "or its TLS ends at somebody who stands between"
 
 
@@ -164,7 +166,8 @@ class HandshakeRefused(QuorateError):
     ) -> None:
         text = f"refused by the other side ({refusal.text})" if is_theirs else refusal.text
         super().__init__(f"{text}: {detail}" if detail else text)
-        self.reason = Reason(str(self), code or (_THEIR_CODES if is_theirs else _CODES).get(refusal, Code.OTHER), text)
+        code = code or (_THEIR_CODES if is_theirs else _CODES).get(refusal, Code.OTHER)
+        self.reason = Reason(str(self), code, OUTDATED if code is Code.OUTDATED_PEER else text)
         self.refusal = refusal
         self.is_theirs = is_theirs
         self.answer = b"" if is_theirs else refusal_bytes(refusal) + chain
@@ -411,8 +414,7 @@ class Handshake:
 
     def _check_admission(self, peer: Peer) -> None:
         if self._identity.refuses_outdated and not self._encrypts:
-            detail = f"{peer.name} runs a release before 0.7, which state format 7 shuts out: install 0.7 there"
-            raise HandshakeRefused(Refusal.VERSION, detail=detail, code=Code.OUTDATED_PEER)
+            raise HandshakeRefused(Refusal.VERSION, detail=f"{peer.name} runs {OUTDATED}", code=Code.OUTDATED_PEER)
         if self._over_limit is not None and (refusal := self._over_limit(peer)) is not None:
             raise HandshakeRefused(refusal, detail=peer.name)
 

@@ -27,8 +27,7 @@ from quorate.messages.records import RecoveryRecord
 from quorate.messages.report import Disk, Heard
 from quorate.native.replica import CompiledReplica, replica_for
 from quorate.net.alarm import microseconds_now
-from quorate.net.connection import OUTDATED
-from quorate.net.handshake import KEY_SHARE_BYTES, NO_KEY_SHARE, Identity, carries_key_shares
+from quorate.net.handshake import KEY_SHARE_BYTES, NO_KEY_SHARE, OUTDATED, Identity, carries_key_shares
 from quorate.net.links import LinkHandler
 from quorate.net.switchboard import switchboard_if_compiled
 from quorate.net.tls import Credentials

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorate.folders.folder import load_cluster
+from support.clusters import run_quorate
 from support.net.interception import intercepting
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -34,6 +35,7 @@ def test_nothing_is_lost_and_afterwards_nothing_is_readable(service, earlier_pyt
         assert path.has_seen(b"old-client")
 
         upgrade.raise_format()
+        assert "install 0.7 there" in run_quorate("status", str(tmp_path / "shop")).stdout
         for stream in path.streams:
             stream.clear()
         upgrade.restart_and_check()

@@ -27,7 +27,7 @@ from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Refused, Report
 from quorate.native.replica import CompiledReplica
-from quorate.net.handshake import Refusal
+from quorate.net.handshake import OUTDATED, Refusal
 from quorate.net.links import Dialer
 from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.durability import Found
@@ -53,7 +53,7 @@ _BATCH_PAUSE_FACTOR: Final = 50
 _BATCH_CREDIT_US: Final = 5_000_000
 """Time budget for batch reports: a fiftieth of the time, with bursts of 0.1 seconds."""
 _BUSIEST_MAX: Final = 5
-_HANDSHAKE_REASONS: Final = frozenset(refusal.text for refusal in Refusal if refusal is not Refusal.MOVED)
+_HANDSHAKE_REASONS: Final = frozenset(refusal.text for refusal in Refusal if refusal is not Refusal.MOVED) | {OUTDATED}
 
 
 class Parts(NamedTuple):
