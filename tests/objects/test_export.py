@@ -15,8 +15,7 @@ import pydantic
 import pytest
 
 import quorate
-from quorate.admin.object_export import Export
-from quorate.objects.engine.inspection import SHOW
+from quorate.admin.object_export import export_objects
 from quorate.objects.engine.json_calls import encode_call
 from quorate.testing import LocalCluster
 
@@ -41,13 +40,9 @@ class Book:
             quorate.call_later(1000 + number, self.drop, number)
 
 
-def exported(cluster, before_each=lambda operation: None):
-    async def ask(operation):
-        before_each(operation)
-        return await cluster.ask_later(operation, True)
-
+def exported(cluster):
     file, fractions = io.BytesIO(), []
-    asyncio.run(Export(ask, file, fractions.append).run())
+    export_objects(cluster.clock.service.table, file, fractions.append)
     return [json.loads(line) for line in file.getvalue().splitlines()], fractions
 
 
@@ -100,12 +95,12 @@ def test_every_object_and_entry_has_a_line():
     cluster = LocalCluster()
     for number in range(205):
         cluster.open(Book, str(number)).fill(1100 if number == 150 else 1)
-    cluster.open(Book, "0").plan(30)
+    cluster.open(Book, "0").plan(1100)
     cluster.open(quorate.Counter, "n").add(7)
     lines, fractions = exported(cluster)
     assert [one["name"] for one in lines if "fields" in one] == [*map(str, range(205)), "n"]
     assert lines[0]["fields"] == {"opened": "2030-01-01"}
-    assert (len(lines[0]["timers"]), lines[0]["has_all_timers"]) == (30, True)
+    assert (len(lines[0]["timers"]), lines[0]["has_all_timers"]) == (1100, True)
     assert lines[1] == {"class": "Book", "name": "0", "field": "prices", "key": 0, "value": "1.10"}
     assert keys_in(lines, "150", "prices") == keys_in(lines, "150", "notes") == list(range(1100))
     assert keys_in(lines, "150", "days") == list(range(-1099, 1))
@@ -114,41 +109,10 @@ def test_every_object_and_entry_has_a_line():
     assert exported(LocalCluster()) == ([], [])
 
 
-def test_pages_shrink_to_fit_a_reply():
+def test_a_value_may_be_larger_than_a_reply():
     cluster = LocalCluster(settings={"reply_bytes_max": 8192})
-    for name in "abc":
-        cluster.open(Book, name).fill(30, "x" * 2000)
-    lines, _ = exported(cluster)
-    assert [keys_in(lines, name, "prices") for name in "abc"] == [list(range(30))] * 3
     cluster.open(Book, "b").fill(1, "x" * 9000)
-    with pytest.raises(quorate.OperationFailed, match="Book 'b' cannot be exported"):
-        exported(cluster)
-
-
-def test_deletions_during_an_export_lose_nothing_else():
-    def meddle(operation):
-        if SHOW.name.encode() in operation and steps:
-            steps.pop(0)()
-
-    cluster = LocalCluster()
-    books = [cluster.open(Book, name) for name in "abc"]
-    for book in books:
-        book.fill(25)
-    steps = [lambda: cluster.delete(books[0]), int, int, lambda: books[1].drop(20)]
-    lines, _ = exported(cluster, meddle)
-    assert not steps
-    assert {one["name"] for one in lines} == {"b", "c"}
-    assert keys_in(lines, "b", "prices") == [*range(20), *range(20), *range(21, 25)]
-
-
-def test_writes_are_counted_on_both_paths_and_reads_are_not(replica_of):
-    replica = replica_of(quorate.Counter)
-    counter, counts = replica.open(quorate.Counter, "n"), []
-    show = encode_call("quorate.Counter", "n", SHOW.name, {"field": None, "cursor": None, "limit": 1})
-    for step in (counter.add, counter.add, counter.add, counter.value, lambda: replica.ask(show, False)):
-        step()
-        counts.append(replica.service.writes)
-    assert 0 < counts[0] < counts[1] < counts[2] == counts[3] == counts[4]
+    assert exported(cluster)[0][1]["value"] == "x" * 9000
 
 
 def test_the_mirror_of_the_guide_resumes_where_it_stopped(monkeypatch):

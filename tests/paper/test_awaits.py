@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 
 from quorate.config import Settings
 from quorate.core import awaited, awaits
 from quorate.core.awaits import COMPARED_MAX, KEPT, PAUSE, SAVED_MAX
 from quorate.core.meter import AWAIT, WATCH_SLOWDOWN
+from quorate.messages.access import Mark, RevokeClient
 from quorate.messages.reads import Await, ReadReply
 from support.core.awaits import shut_out_from, wait_for_another
+from support.core.backup_client import FakeAccess
 from support.core.group import Group
 
 SETTINGS = Settings(checkpoint_interval=4)
@@ -52,6 +56,16 @@ def test_ro_9_the_watches_of_a_throttled_client_wait_and_others_do_not() -> None
     group.advance(50)
     assert [nonce for replica, nonce, _ in told(group) if replica == 0] == [1, 2]
     assert [charge[2] for charge in meter.charges] == [0, 2, 1]
+
+
+def test_ro_9_the_marks_of_a_backup_run_no_watch_again() -> None:
+    group = Group(4, SETTINGS)
+    access, watches = FakeAccess(group, 0), type(group.core(0).awaits)
+    with patch.object(watches, "invalidate", autospec=True, side_effect=watches.invalidate) as invalidate:
+        access.execute(Mark())
+        assert not invalidate.called
+        access.execute(RevokeClient(group.clients[1].client_id))
+        assert invalidate.called
 
 
 def test_ro_9_who_knows_an_old_answer_is_told_at_once() -> None:

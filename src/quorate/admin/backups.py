@@ -137,14 +137,23 @@ class Backups:
     ) -> _Made:
         async with connect(self._directory, self._timeout) as client:
             beside = await self._supplement(client, archived), self._key_pair
-            while True:  # after a change of members or settings, other signatures vouch for checkpoints
+
+            def attempt() -> Awaitable[_Made]:
                 out.seek(0)
                 out.truncate()
-                known = client.configuration
-                making = asyncio.ensure_future(make(client, beside))
-                while not making.done() and client.configuration is known:
-                    await asyncio.wait([making], timeout=PAUSE_SECONDS)
-                if client.configuration is known:
-                    return making.result()
-                making.cancel()
-                await asyncio.gather(making, return_exceptions=True)
+                return make(client, beside)
+
+            return await until_settled(client, attempt)
+
+
+async def until_settled(client: AsyncClient, attempt: Callable[[], Awaitable[_Made]]) -> _Made:
+    """Begin *attempt* again after a change of members or settings: other signatures then vouch for checkpoints."""
+    while True:
+        known = client.configuration
+        making = asyncio.ensure_future(attempt())
+        while not making.done() and client.configuration is known:
+            await asyncio.wait([making], timeout=PAUSE_SECONDS)
+        if client.configuration is known:
+            return making.result()
+        making.cancel()
+        await asyncio.gather(making, return_exceptions=True)

@@ -32,7 +32,7 @@ from quorate.errors import MalformedMessage, PermissionDenied, RequestFailed, Re
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import BACKUP_PATHS_MAX, BackupAnswer
-from quorate.messages.tree import Path
+from quorate.messages.tree import NodeKind, Path
 
 ANSWER_SECONDS: Final = 2.0
 GRACE_SECONDS: Final = 0.3
@@ -53,7 +53,7 @@ class Progress(NamedTuple):
 
 
 Tell = Callable[[Progress], None]
-_Write = Callable[[Node], None]
+_Write = Callable[[Node], object]
 
 
 class Offer(NamedTuple):
@@ -127,6 +127,28 @@ class LiveBackup:
                 if written:
                     signers = sorted(self._frames[offer.target])
                     return Result(offer.target, signers, sorted(self._liars), written)
+
+    async def leaves(self) -> tuple[Offer, dict[Path, bytes]]:
+        """Fetch a new checkpoint into memory. Raises RequestFailed."""
+        leaves: dict[Path, bytes] = {}
+
+        def keep(node: Node) -> None:
+            if node.kind is NodeKind.LEAF:
+                leaves[node.path] = node.data
+
+        async with self._patiently():
+            return await self._gather_new(keep, leaves.clear), leaves
+
+    async def _gather_new(
+        self, write: _Write, discard: Callable[[], None], earlier: Callable[[Path], bytes] = lambda path: b""
+    ) -> Offer:
+        """Pass the nodes of a new checkpoint to *write*. If it is lost meanwhile, call *discard* and begin again."""
+        lowest = await self._pass_checkpoint()
+        while True:
+            offer = await self._survey(lowest)
+            if await self._gather(offer, Gathering(offer.service_digest, earlier), write):
+                return offer
+            discard()
 
     @asynccontextmanager
     async def _patiently(self) -> AsyncIterator[None]:

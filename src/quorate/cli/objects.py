@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, BinaryIO, Final, NoReturn
+from typing import Any, Final, NoReturn
 
 import click
 
+from quorate import features
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
-from quorate.admin.object_export import USE_A_COPY, Export, is_unchanged_during
+from quorate.admin.object_export import export_objects
+from quorate.admin.snapshots import load_snapshot
 from quorate.cli.common.directory import ClusterCommand, directory_argument
 from quorate.cli.common.options import OutputFile, json_option, timeout_option
 from quorate.cli.common.output import print_json, print_table, say
@@ -21,11 +22,12 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.common.proofs import Answered, invoke_with_receipt, receipt_option
 from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.common.terminal import Terminal
-from quorate.errors import ConfigurationError
+from quorate.errors import ConfigurationError, RequestFailed
 from quorate.host.writing import put_in_place
 from quorate.objects.declaration.builtin_methods import NAMES
 from quorate.objects.engine.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
 from quorate.objects.engine.json_calls import describe_error, encode_call
+from quorate.objects.engine.service import ObjectsService
 from quorate.objects.engine.words import WORDS, parse_word, why_not_json
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
@@ -191,35 +193,28 @@ def export(directory: Path, file: Path, may_replace: bool, timeout: float, as_js
     """Write all objects as JSON Lines to FILE, or with - to standard output. This needs an administrator's or an
     auditor's key.
 
-    Each object has a line, and so has each entry of a Map or Log. The command says whether the copy is of one moment:
-    it is if nothing was written meanwhile, as on the private copy that `quorate restore --before` makes.
+    Each object has a line, and so has each entry of a Map or Log. All are of one moment: the command fetches a
+    checkpoint that a quorum has signed, and needs the memory for it.
 
     \b
     Example:  quorate objects export shop shop.jsonl
 
     Exit codes: 0 written; 1 a request was refused or timed out; 2 DIRECTORY or FILE is wrong.
     """
-
-    async def run(out: BinaryIO, advance: Callable[[float], None]) -> tuple[Export, bool]:
-        async with connect(directory, timeout) as client:
-            copy = Export(partial(client.ask_later, only_reads=True, timeout=timeout), out, advance)
-            return copy, await is_unchanged_during(client, timeout, copy.run)
-
     _require_classes(directory)
     with (
         signals_as_ctrl_c(),
         put_in_place(file, may_replace, may_stream=True) as out,
         Terminal(as_json).progress("exporting", 1) as bar,
     ):
-        copy, is_of_one_moment = asyncio.run(run(out, bar))
+        snapshot = asyncio.run(load_snapshot(directory, service := ObjectsService({}), timeout))
+        if snapshot.context.state_format < features.OBJECT_INSPECTION:
+            raise RequestFailed("the cluster's state format is too old for an export: run `quorate upgrade`")
+        count, entries = export_objects(service.table, out, bar)
     if as_json:
-        print_json({"objects": copy.objects, "entries": copy.entries, "is_of_one_moment": is_of_one_moment})
-        return
-    say(printable(f"wrote {file}; objects: {copy.objects:,}, entries: {copy.entries:,}"))
-    if is_of_one_moment:
-        say("the copy is of one moment")
+        print_json({"objects": count, "entries": entries, "is_of_one_moment": True})
     else:
-        Terminal().warn(f"the copy may not be of one moment, as the objects may have changed meanwhile: {USE_A_COPY}")
+        say(printable(f"wrote {file}; objects: {count:,}, entries: {entries:,}"))
 
 
 def _parse(word: str) -> tuple[str | None, str, Any]:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Awaitable, Callable
-from contextlib import AsyncExitStack
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from typing import Final
 
@@ -16,6 +16,7 @@ from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
+from quorate.admin.snapshots import load_snapshot
 from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
@@ -35,9 +36,11 @@ from quorate.redis.migration.omissions import Omissions
 from quorate.redis.migration.reading import Reading, read_all
 from quorate.redis.migration.server import SCHEMES, ServerEndpoint, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
+from quorate.services.loading import load_service
 from quorate.text.wording import counted, printable
 
 _REDIS: Final = "redis"
+_PATIENCE_SECONDS: Final = 60.0
 _HOW_TO_SKIP: Final = "With --skip-unsupported, everything else is copied"
 
 
@@ -129,7 +132,7 @@ def import_(
         await _refuse_partial(origin, may_be_partial)  # a replica's link may have broken meanwhile
         return comparison
 
-    _run(directory, copy, as_json)
+    _run(_cluster_in(directory), copy, as_json)
 
 
 @redis.command(cls=ClusterCommand)
@@ -139,11 +142,12 @@ def export(target: str, directory: Path, may_replace: bool, may_skip: bool, as_j
     """Copy all keys and functions to TARGET, and compare them. The source is the cluster in DIRECTORY.
 
     TARGET is a new RDB file, which redis-server 7.0 and later load, or the address of a running server, as `quorate
-    redis import` takes it. Fields that expire need Redis 7.4, or a running Valkey 9. DIRECTORY is the cluster's folder
-    or a client's.
+    redis import` takes it. Fields that expire need Redis 7.4, or a running Valkey 9. DIRECTORY is the cluster's folder,
+    or an administrator's or an auditor's.
 
-    Stop writing to the cluster before you begin. If the server has data already, or if the file exists, --replace is
-    needed. In a server, keys of the same name are replaced, and all others stay.
+    All keys are of one moment: the command fetches a checkpoint that a quorum has signed, and needs the memory for it.
+    If the server has data already, or if the file exists, --replace is needed. In a server, keys of the same name are
+    replaced, and all others stay.
 
     \b
     Example:  quorate redis export dump.rdb
@@ -166,7 +170,7 @@ def export(target: str, directory: Path, may_replace: bool, may_skip: bool, as_j
         await _refuse_data(server, may_replace)
         return await _write_and_compare(await reading.for_target(server), server, tracker, may_skip)
 
-    _run(directory, copy, as_json)
+    _run(_checkpoint_of(directory), copy, as_json)
 
 
 class CopyProgress:
@@ -257,7 +261,7 @@ async def _write_and_compare(reading: Reading, target: Endpoint, tracker: CopyPr
     return comparison
 
 
-def _run(directory: Path, copy: Copy, as_json: bool) -> None:
+def _run(cluster: AbstractAsyncContextManager[Endpoint], copy: Copy, as_json: bool) -> None:
     """Run the copy and report the outcome, even if it is incomplete."""
     began = time.monotonic()
     console = Console(stderr=True)
@@ -265,7 +269,7 @@ def _run(directory: Path, copy: Copy, as_json: bool) -> None:
     with Progress(*columns, console=console, disable=as_json or not console.is_terminal, transient=True) as progress:
         tracker = CopyProgress(progress)
         try:
-            comparison = uvloop.run(_copy(directory, copy, tracker))
+            comparison = uvloop.run(_copy(cluster, copy, tracker))
         except KeyboardInterrupt:
             raise QuorateError(f"interrupted; {_how_to_go_on(tracker)}") from None
         except ConfigurationError:
@@ -280,11 +284,22 @@ def _run(directory: Path, copy: Copy, as_json: bool) -> None:
         sys.exit(1)
 
 
-async def _copy(directory: Path, copy: Copy, tracker: CopyProgress) -> Comparison:
+async def _copy(cluster: AbstractAsyncContextManager[Endpoint], copy: Copy, tracker: CopyProgress) -> Comparison:
     async with AsyncExitStack() as stack:
-        client = await stack.enter_async_context(connect(directory, CONNECT_SECONDS))
-        cluster = ClusterEndpoint(client, largest_operation(client.configuration))
-        return await copy(stack, cluster, tracker)
+        return await copy(stack, await stack.enter_async_context(cluster), tracker)
+
+
+@asynccontextmanager
+async def _cluster_in(directory: Path) -> AsyncIterator[Endpoint]:
+    async with connect(directory, CONNECT_SECONDS) as client:
+        yield ClusterEndpoint(client, largest_operation(client.configuration))
+
+
+@asynccontextmanager
+async def _checkpoint_of(directory: Path) -> AsyncIterator[Endpoint]:
+    configuration = load_requester(directory, ask_passphrase)[1]
+    snapshot = await load_snapshot(directory, load_service(_REDIS, configuration.settings), _PATIENCE_SECONDS)
+    yield ClusterEndpoint(snapshot, largest_operation(configuration))
 
 
 def _how_to_go_on(tracker: CopyProgress) -> str:

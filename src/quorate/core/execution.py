@@ -34,11 +34,13 @@ from quorate.core.state import ExecutedRequest, Mode, Tentative
 from quorate.core.suspicion import slow_primary, watch
 from quorate.core.tables import ReplicatedTables, Results, Verdict
 from quorate.errors import InvariantViolation, require
-from quorate.messages.access import Grant
+from quorate.messages.access import Grant, Mark, encode_access
 from quorate.messages.protocol import Outcome, Request
 from quorate.messages.skips import NOWHERE, Skip, StuckRecord
 
 NEVER: Final = 2**63 - 1
+_MARK: Final = (encode_access(Mark()),)
+"""The no-op of which a backup sends many. It changes no answer."""
 
 
 def execute_ready(core: Core) -> None:
@@ -337,7 +339,7 @@ def execute_request(
         if core.tables.time < time:
             guard.call_hook(core, "time_set_back", core.hooks.time_set_back, time - core.tables.time)  # TIME-4
         restrict_readers(core, core.tables.access.readers() - readers)
-        if verdict.is_new and verdict.outcome == Outcome.EXECUTED:
+        if verdict.is_new and verdict.outcome == Outcome.EXECUTED and request.operations != _MARK:
             core.awaits.invalidate()  # answers depend on permissions, the state format and the time offset
         return ExecutedRequest(request, verdict, tuple(revoked))
     if request.session == 0:

@@ -185,8 +185,6 @@ class Report(Struct, frozen=True, kw_only=True):
     damaged_files: list[str] = []
     class_versions: list[str] = []
     class_version: str | None = None
-    last_write: str = ""
-    """Changes whenever this replica writes to its replicated objects. It means nothing at another replica."""
     suspended_timers: list[str] = []
     """Some of the methods whose timers wait for another version of the classes."""
     suspended_calls: list[str] = []

@@ -25,19 +25,26 @@ def test_data_move_out_and_in(shared_cluster: Any, helpers: Any, tmp_path: Path)
     client = redis.Redis(port=shared_cluster.redis_port)
     client.mset({f"user:{number}": number for number in range(700)})
     client.rpush("queue", *range(3000))
+    client.set("user:0", large := b"x" * (5 << 20), ex=10_000)  # it is read in pieces
+    client.hset("wide", mapping=dict.fromkeys(range(3000), "y" * 1000))
 
     exported = helpers.quorate("redis", "export", str(file), cluster)
     assert exported.returncode == 0, exported.stderr
-    assert exported.stdout.startswith("701 keys copied and compared")
+    assert exported.stdout.startswith("702 keys copied and compared")
     assert helpers.quorate("redis", "export", str(file), cluster).returncode == 2
 
-    client.delete("user:5")
+    assert helpers.quorate("client", "add", cluster, "exporter", "--out", str(tmp_path / "app")).returncode == 0
+    denied = helpers.quorate("redis", "export", str(tmp_path / "other.rdb"), str(tmp_path / "app"))
+    assert (denied.returncode, "administrator" in denied.stderr) == (1, True)
+
+    client.delete("user:5", "user:0", "wide")
     refused = helpers.quorate("redis", "import", str(file), cluster)
     assert (refused.returncode, "--replace" in refused.stderr) == (2, True)
     imported = helpers.quorate("redis", "import", str(file), cluster, "--replace", "--json")
     assert imported.returncode == 0, imported.stderr
     assert json.loads(imported.stdout)["is_equal"]
-    assert client.get("user:5") == b"5"
+    assert (client.get("user:5"), client.get("user:0") == large, client.hlen("wide")) == (b"5", True, 3000)
+    assert client.ttl("user:0") > 0
 
 
 def test_what_cannot_be_kept_is_named_and_may_be_skipped(shared_cluster: Any, helpers: Any) -> None:

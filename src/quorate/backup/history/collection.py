@@ -17,13 +17,13 @@ from msgspec import DecodeError, msgpack
 from quorate.auth.keys import KeyPair
 from quorate.backup.fetching import ATTEMPTS, Fetcher
 from quorate.backup.file import LENGTH, BackupReader
-from quorate.backup.gathering import Gathering, Node
+from quorate.backup.gathering import Node
 from quorate.backup.history.archive import Span
 from quorate.backup.history.chain import open_chain
 from quorate.backup.history.changes import Change, change_between
 from quorate.backup.history.increment import IncrementWriter, Start
 from quorate.backup.history.parts import Point, keeps_history
-from quorate.backup.live import PAUSE_SECONDS, LiveBackup, Offer
+from quorate.backup.live import PAUSE_SECONDS, LiveBackup
 from quorate.core.log import open_batch
 from quorate.core.tables import next_seed
 from quorate.errors import MalformedMessage, QuorateError
@@ -80,6 +80,10 @@ def inner_nodes(span: Span) -> Iterator[Callable[[Path], bytes]]:
         yield lambda path: spool.read(offsets[path]) if path in offsets else b""
 
 
+def _encoded(node: Node) -> bytes:
+    return msgpack.encode((node.path, node.kind.value, node.data))
+
+
 def _changes(span: Span, nodes: _Spool) -> Iterator[Change]:
     with open_chain(span) as chain:
         for block in nodes:
@@ -115,7 +119,7 @@ class Collector(LiveBackup):
         # Replicas hold a checkpoint only while they are asked for it, so the folder is read afterwards.
         with _spool(folder) as nodes, _spool(folder) as history:
             async with self._patiently():
-                offer = await self._fetch_changed(earlier, nodes)
+                offer = await self._gather_new(lambda node: nodes.add(_encoded(node)), nodes.clear, earlier)
                 if offer.target.sequence_number <= start.number:
                     raise Gap("the cluster has not come as far as the last file")
                 try:
@@ -145,17 +149,6 @@ class Collector(LiveBackup):
         if span[-1].end.incarnation != self._configuration.incarnation:
             raise Gap("the cluster was restored, repaired or reset after the last file")
         return span[-1].end
-
-    async def _fetch_changed(self, earlier: Callable[[Path], bytes], nodes: _Spool) -> Offer:
-        def write(node: Node) -> None:
-            nodes.add(msgpack.encode((node.path, node.kind.value, node.data)))
-
-        lowest = await self._pass_checkpoint()
-        while True:
-            offer = await self._survey(lowest)
-            if await self._gather(offer, Gathering(offer.service_digest, earlier), write):
-                return offer
-            nodes.clear()
 
     async def _fetch_history(self, start: Point, last: int, last_seed: bytes, history: _Spool) -> None:
         number, seed, seconds = start.number, start.seed, defaultdict[int, float](float)

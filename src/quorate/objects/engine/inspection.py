@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any, Final
 from quorate import features
 from quorate.core.ports import Context
 from quorate.objects.containers import Log, Map
-from quorate.objects.containers.base import Contents
 from quorate.objects.containers.names import Names
 from quorate.objects.declaration.classes import ClassInfo, reads
 from quorate.objects.declaration.methods import Method
@@ -23,9 +22,8 @@ from quorate.objects.rows import Rows
 from quorate.objects.schema.migrations import write_catalogue
 from quorate.objects.schema.type_schemas import type_schema_of
 from quorate.objects.storage import timers
-from quorate.objects.storage.stored import StoredClass
+from quorate.objects.storage.stored import StoredClass, as_stored
 from quorate.objects.values import codec
-from quorate.objects.values.hints import ANY
 from quorate.objects.values.scopes import Scope
 
 if TYPE_CHECKING:
@@ -148,23 +146,17 @@ def show_object(
     if cursor is not None and field is None:
         raise ValueError("a cursor belongs to one field: name that too")
     key = stored.key_of(name)
-    if (row := rows.get(key)) is None:
+    if rows.get(key) is None:
         raise LookupError(f"no {stored.info.name} {name!r} is stored")
-    fields = stored.read_unconverted(row)
-    if field is not None:
-        if field not in fields:
-            raise LookupError(f"no field {field!r} is stored, only {', '.join(fields) or 'none'}")
-        fields = {field: fields[field]}
-    containers = {
-        one: _page(stored.container(rows, key, one, Contents(one, ANY, ANY, Scope())), cursor, limit)
-        for one, value in fields.items()
-        if value is None and one in stored.history.containers
-    }
+    if field is not None and field not in (names := stored.read_unconverted(rows.get(key))):
+        raise LookupError(f"no field {field!r} is stored, only {', '.join(names) or 'none'}")
+    fields, containers = as_stored(stored.history, rows, key)
+    pages = {one: _page(container, cursor, limit) for one, container in containers.items() if field in (None, one)}
     waiting, is_complete = timers.of_object(rows, key, TIMERS_SCANNED_MAX)
     return {
-        "fields": {one: value for one, value in fields.items() if one not in containers},
-        "containers": containers,
-        "timers": [_describe_timer(*one) for one in waiting[:limit]],
+        "fields": {one: value for one, value in fields.items() if field in (None, one)},
+        "containers": pages,
+        "timers": [describe_timer(*one) for one in waiting[:limit]],
         "has_all_timers": is_complete and len(waiting) <= limit,
     }
 
@@ -174,7 +166,8 @@ def _page(container: Map[Any, Any] | Log[Any], cursor: str | None, limit: int) -
     return {"count": len(container), "entries": entries, "cursor": following}
 
 
-def _describe_timer(due: int, number: int, timer: timers.Timer) -> dict[str, Any]:
+def describe_timer(due: int, number: int, timer: timers.Timer) -> dict[str, Any]:
+    """Describe one result of `timers.of_object`."""
     arguments = {name: value for name, value in codec.read(timer.arguments, Scope()).items() if name.isidentifier()}
     when = _EPOCH + min(timedelta(microseconds=due), _LATEST)
     return {"number": number, "due": when, "method": timer.method, "arguments": arguments}

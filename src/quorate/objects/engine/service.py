@@ -85,8 +85,6 @@ class ObjectsService(TableService):
         self.positions: Positions = NoPositions()
         self.authority = Authority()
         self.request_budget = new_budget()
-        self.writes = 0
-        """Grows whenever the table may have changed. It is local, and tells whether an export is of one moment."""
         self.objects_opened = 0
         """How often a method has opened another object."""
         self.on_timer_failure: Callable[[str, Exception], None] = _log_timer_failure
@@ -240,7 +238,6 @@ class ObjectsService(TableService):
         self.raise_local_failure(None)
         checksums = self.stored_checksums[0]
         for key, row in rows.net().items():
-            self.writes += 1
             written = row or b"" if row is None or type(row) is bytes else str(row).encode()
             checksums += crc32(written, crc32(key))
             if row is None:
@@ -264,7 +261,6 @@ class ObjectsService(TableService):
             self.positions.ask_for_restart("a read ran out of memory")
 
     def _begin_direct_calls(self, context: Context) -> Request | None:
-        self.writes += not self.table.is_asked
         registry = self.active.registry
         if registry is None or self.active.confirmed_format != context.state_format or context.is_disk_full:
             return None
@@ -361,7 +357,6 @@ class ObjectsService(TableService):
 
     def _learn_classes(self, registry: ClassRegistry | None, state_format: int) -> None:
         """Only classes that are confirmed as active may be called on the fast paths."""
-        self.writes += registry is None  # a rollback, a state transfer or an upgrade
         self._read_methods = () if registry is None else registry.read_methods
         if self._native is not None:
             self._native.learn({} if registry is None else plans_of(registry, state_format))

@@ -51,6 +51,24 @@ def _prefix_of(key: bytes, name: str) -> bytes:
     return b"%b\0%b\0" % (key, name.encode())
 
 
+def _unconverted(history: History, row: bytes) -> dict[str, Any]:
+    if has_types(row):
+        return dict(codec.read(read_row(row)[2], Scope()))
+    fields = {name: value for name, value in msgspec.msgpack.decode(row).items() if name != SHAPE}
+    return fields | dict.fromkeys(history.containers_of_format_2)
+
+
+def as_stored(history: History, rows: Rows, key: bytes) -> tuple[dict[str, Any], dict[str, Map[Any, Any] | Log[Any]]]:
+    """Return an existing object's plain fields and its containers, without its class."""
+    fields, containers = _unconverted(history, rows.get(key)), dict[str, Map[Any, Any] | Log[Any]]()
+    for name in [name for name, value in fields.items() if value is None and name in history.containers]:
+        head_key = _prefix_of(key, name)
+        cls = Log if not history.containers[name][0] else SortedMap if has_index(rows, head_key) else Map
+        containers[name] = cls._attached(rows, head_key, Contents(name, ANY, ANY, Scope()))
+        del fields[name]
+    return fields, containers
+
+
 @dataclass(frozen=True)
 class StoredClass:
     """Loads and stores a class's objects for one code version."""
@@ -247,10 +265,7 @@ class StoredClass:
 
     def read_unconverted(self, row: bytes) -> dict[str, Any]:
         """Decode a row's fields unconverted, with placeholders for classes and None for containers."""
-        if has_types(row):
-            return dict(codec.read(read_row(row)[2], Scope()))
-        fields = {name: value for name, value in msgspec.msgpack.decode(row).items() if name != SHAPE}
-        return fields | dict.fromkeys(self.history.containers_of_format_2)
+        return _unconverted(self.history, row)
 
     def read_plain(
         self, rows: Rows, key: bytes, row: bytes, mutables: list[Any], replaced: Declared | None

@@ -197,7 +197,6 @@ class Inspector:
             told,
             class_versions=_versions_of(service),
             class_version=_version_in_force(service, self._parts.replica),
-            last_write=f"{os.getpid()}-{id(service)}-{service.writes}",
             suspended_timers=service.suspended_timers()[:_NAMES_MAX],
         )
 
