@@ -93,34 +93,42 @@ def test_a_certificate_that_ends_soon_is_noted(cluster_folder: ClusterFolder) ->
 
 
 def test_a_newer_format_is_noted_once_all_replicas_know_it(cluster_folder: ClusterFolder) -> None:
-    new = {"version": "0.2", "state_format": 1, "newest_state_format": 2}
+    new = {"version": "0.2", "state_format": 7, "newest_state_format": 8}
     assert found(cluster_folder, new, new, new, new).notes == [
-        "all replicas know format 2 of the state, and use 1: `quorate upgrade DIR` raises it"
+        "all replicas know format 8 of the state, and use 7: `quorate upgrade DIR` raises it"
     ]
     assert found(cluster_folder, new, new, new).notes == [
         "the replicas have different versions: 0.2 at replicas 0, 1 and 2; older at replica 3"
     ]
 
 
+def test_a_format_that_clients_refuse_is_a_problem_but_stops_no_restart(cluster_folder: ClusterFolder) -> None:
+    old, served = {"state_format": 5}, {"state_format": 6}
+    report = found(cluster_folder, old, old, old, served)
+    assert (report.healthy, report.restart_blockers) == (False, [])
+    assert report.problems == ["the state has format 5, which clients and gateways refuse: run `quorate upgrade DIR`"]
+    assert found(cluster_folder, old, served, served, served).healthy
+
+
 def test_a_replica_that_does_not_know_the_format_in_use_is_named(cluster_folder: ClusterFolder) -> None:
     """It cannot take part, whatever it says of itself."""
-    new = {"version": "0.2", "state_format": 2, "newest_state_format": 2}
+    new = {"version": "0.2", "state_format": 8, "newest_state_format": 8}
     report = found(cluster_folder, new, new, new)
-    assert (report.state_format, report.healthy) == (2, False)
+    assert (report.state_format, report.healthy) == (8, False)
     assert report.problems == [
-        "replica 3 runs a version of Quorate that does not know format 2 of the state: install the newer one there, "
+        "replica 3 runs a version of Quorate that does not know format 8 of the state: install the newer one there, "
         "and start it again"
     ]
 
 
 def test_the_format_is_raised_only_where_all_replicas_are_known_to_know_it(cluster_folder: ClusterFolder) -> None:
-    new = answer(newest_state_format=2)
+    new = answer(newest_state_format=8)
     all_new: Any = health_of(cluster_folder.configuration, [new] * 4)
-    assert list(who_lacks_format(all_new.replicas, 2)) == []
+    assert list(who_lacks_format(all_new.replicas, 8)) == []
     some: Any = health_of(cluster_folder.configuration, [new, SILENT, answer(), new])
-    assert [text.partition(":")[0] for text in who_lacks_format(some.replicas, 2)] == [
+    assert [text.partition(":")[0] for text in who_lacks_format(some.replicas, 8)] == [
         "replica 1 cannot be asked what it knows",
-        "replica 2 runs a version of Quorate that does not know format 2 of the state",
+        "replica 2 runs a version of Quorate that does not know format 8 of the state",
     ]
 
 

@@ -23,5 +23,7 @@ def answer(view: int = 0, status: str = "normal", **more: Any) -> dict[str, Any]
         "needs_state": False,
         "transfer": None,
         "refused": [],
+        "state_format": 7,
+        "newest_state_format": 7,
         **more,
     }

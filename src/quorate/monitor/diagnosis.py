@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from statistics import median_low
 from typing import Any, Final, NamedTuple
 
+from quorate import features
 from quorate.config import SETTING_CLASSES
 from quorate.core.agreed_time import AHEAD_MAX
 from quorate.core.quorum import Quorums
@@ -263,6 +264,13 @@ def format_in_use(replicas: Sequence[Replica], quorums: Quorums) -> int | None:
     """Return the highest state format that f + 1 replicas have reached, or None if fewer than f + 1 answer."""
     formats = sorted((replica.state_format or 1 for replica in replicas if replica.reachable), reverse=True)
     return formats[quorums.weak - 1] if len(formats) >= quorums.weak else None
+
+
+def refused_format(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
+    """Report a state format in which the replicas work, but serve no application."""
+    present = format_in_use(replicas, quorums)
+    if present is not None and present < features.SERVED_TO_CLIENTS:
+        yield f"the state has format {present}, which clients and gateways refuse: run `quorate upgrade DIR`"
 
 
 def who_lacks_format(replicas: Sequence[Replica], state_format: int) -> Iterator[str]:

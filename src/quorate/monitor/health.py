@@ -20,7 +20,7 @@ from quorate.messages.report import (
 )
 from quorate.monitor.answers import UNREACHABLE, Answer, NoAnswer, Replica
 from quorate.monitor.certificates import bad_certificates, fault_of, refused_client
-from quorate.monitor.diagnosis import Terms, diagnose, differing_classes, format_in_use, stalled_seconds
+from quorate.monitor.diagnosis import Terms, diagnose, differing_classes, format_in_use, refused_format, stalled_seconds
 from quorate.monitor.disks import (
     damaged_files,
     disk_alarm,
@@ -71,7 +71,7 @@ class Health(NamedTuple):
     durability: str
     replicas: list[Replica]
     restart_blockers: Sequence[str] = ()
-    """The problems that make a restart unsafe: all but the disk alarm, as enlarging a disk may need a restart."""
+    """The problems that make a restart unsafe: all but the disk alarm and an old format, whose cure may need one."""
 
     @property
     def primary(self) -> int | None:
@@ -103,7 +103,7 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     found.problems.extend(describe_links(dead))
     for describe in (describe_lag, hanging_disks, full_disks, damaged_files, bad_certificates, refused_client):
         found.problems.extend(describe(replicas))
-    problems = [*found.problems, *disk_alarm(replicas)]
+    problems = [*found.problems, *disk_alarm(replicas), *refused_format(replicas, quorums)]
     found.notes.extend(seen_by_others(replicas, quorums.weak, settings.status_interval_ms))
     found.notes.extend([*nearly_full_disks(replicas), *oversized_volumes(replicas)])
     silent = sum(1 for replica in replicas if replica.status in (LOST_VOTES, RECOVERING) or replica.votes_lost)

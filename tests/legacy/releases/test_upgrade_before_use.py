@@ -38,6 +38,8 @@ def test_up_names_the_command_if_it_needs_approvals(start_cluster, tmp_path, mon
     for refused in (COUNT, (*COUNT, "--receipt", "n.json")):
         assert "too old to serve: run `quorate upgrade`" in done(*refused, code=1)
     assert cluster.status()["state_format"] == 5
+    for check in ("status", "doctor"):
+        assert "which clients and gateways refuse" in done(check, "data", "--timeout", "60", code=1)
     done("backup", "data", "old.backup", "--timeout", "60")
 
     done("upgrade", "data", "--timeout", "60", code=5)
