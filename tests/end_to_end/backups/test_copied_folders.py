@@ -71,8 +71,8 @@ def test_snapshots_of_all_replicas_are_named_and_recovered(helpers: Any, directo
     assert not helpers.status(directory)["replicas"][3]["forgotten_checkpoint"]
     kill(*replicas)
     backup = str(tmp_path / "rescued.backup")
-    assert helpers.quorate("backup", *map(str, snapshots.iterdir()), backup).returncode == 0
-    assert helpers.quorate("restore", backup, str(directory), "--replace").returncode == 0
+    assert helpers.quorate("backup", *map(str, snapshots.iterdir()), backup).returncode == 9, "old copies prove nothing"
+    assert helpers.quorate("restore", backup, str(directory), "--replace", "--accept-loss").returncode == 0
     for number in range(4):
         start(helpers, directory, number)
     with quorate.connect_sync(directory / "client", wait_seconds=60) as cluster:
