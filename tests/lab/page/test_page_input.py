@@ -196,9 +196,11 @@ def test_every_control_can_be_reached_beside_an_open_card(page, link, width):
       const box = control.getBoundingClientRect();
       const hit = document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2);
       return box.right <= innerWidth && control.contains(hit);
-    }).map(({ id }) => id)"""
+    }).map(({ id, ariaLabel, textContent }) => id || ariaLabel || textContent)"""
     found = page.locator("footer :is(button, select, input)").evaluate_all(reached)
     assert found == ["back", "play", "forward", "time", "unusual", "speed", "share", "save"]
+    found = page.locator("#hint :is(button, select)").evaluate_all(reached)
+    assert found == ["Start anew", "How many replicas", "Surprise me"]
 
 
 @pytest.mark.parametrize(("replicas", "liars"), [(4, 2), (5, 2), (7, 3), (10, 4)])
@@ -211,6 +213,13 @@ def test_too_many_liars_without_a_divergence_lead_to_one(page, link, replicas, l
     page.get_by_role("button", name="Show me the moment").click()
     expect(page.locator("#findings .judgement")).to_contain_text("Safety is broken")
     expect(page.locator("#findings")).not_to_contain_text("have not diverged")
+
+
+@pytest.mark.parametrize("liars", [3, 4])
+def test_liars_that_leave_nobody_to_diverge_are_told_so(page, link, liars):
+    open_at(page, link, "/break/4-1-2/" + "/".join(f"lie,{liar},30000,collude" for liar in range(liars)))
+    page.evaluate("lab.goTo(lab.run.end)")
+    assert "a divergence takes two honest replicas" in text_of(page, ".no-split")
 
 
 def test_a_plotting_backup_is_not_called_the_primary(page, link):

@@ -18,6 +18,8 @@ export function updateCard() {
   const card = $("card");
   card.hidden = !describe;
   if (!describe) return;
+  // It floats between the buttons beside the caption and those of the footer.
+  card.style.setProperty("--top", `max(4.5rem, ${$("story").getBoundingClientRect().bottom}px)`);
   const { title, why, rule, facts = [] } = describe();
   put(card.querySelector("h2"), title);
   put(card.querySelector("p"), why);

@@ -73,7 +73,11 @@ function judgement({ t, what, text }, now, { goTo }) {
 // Two quorums must share only liars, so it takes as many as they share.
 function whyNoSplit({ n, quorum }, count, { showSplit }) {
   const needed = 2 * quorum - n;
-  const text = `${count} of ${n} replicas lie, but the honest ones have not diverged. For that, two proposals for one number each need a quorum, so ${needed} liars must vote for both. Give the lie that “plots with all other liars” to ${needed} replicas, the primary among them. `;
+  const why =
+    n - count < 2
+      ? "a divergence takes two honest replicas."
+      : `the honest ones have not diverged. For that, two proposals for one number each need a quorum, so ${needed} liars must vote for both.`;
+  const text = `${count} of ${n} replicas lie, but ${why} Give the lie that “plots with all other liars” to ${needed} replicas, the primary among them. `;
   const offer = showSplit ? [button("Show me a divergence", () => showSplit(needed))] : [];
   return element("p", { className: "no-split" }, text, ...offer);
 }
