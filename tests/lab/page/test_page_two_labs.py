@@ -13,7 +13,10 @@ from contextlib import ExitStack
 
 import pytest
 
+from quorate.core.quorum import quorums_of
+from quorate.errors import ConfigurationError
 from quorate.lab.attack.control import Tell, ask
+from quorate.lab.page.interventions import Interventions, LiveInjection
 from quorate.local.addresses import free_ports
 from support.page.browsing import browsing, expect, open_at
 
@@ -91,6 +94,29 @@ def test_a_cut_that_one_page_began_is_ended_on_the_other(running, first, second)
     do(page, "Work again")
     assert [status.deaf_to for status in statuses(running)] == [set()] * 4
     expect(fault_on(first)).to_have_text("")
+
+
+def test_an_open_card_does_not_hide_what_the_visitor_does(first):
+    expect(fault_on(first)).to_have_text("")
+    first.keyboard.press("?")
+    do(first, "Lose its connections")
+    try:
+        expect(fault_on(first)).to_have_text("is cut off")
+    finally:
+        first.keyboard.press("Escape")
+        do(first, "Work again")
+    expect(fault_on(first)).to_have_text("")
+
+
+def test_a_standstill_that_no_page_has_noticed_yet_counts_as_a_fault(running):
+    interventions = Interventions(lambda at: running.directory / f"replica-{at}", quorums_of(4))
+    pid = statuses(running)[2].pid
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        with ThreadPoolExecutor() as pool, pytest.raises(ConfigurationError, match="replica 2 is faulty already"):
+            pool.submit(asyncio.run, interventions.do(LiveInjection("kill", 3), faulty=set())).result()
+    finally:
+        os.kill(pid, signal.SIGCONT)
 
 
 @pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGKILL], ids=lambda how: how.name)

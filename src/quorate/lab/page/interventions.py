@@ -18,9 +18,11 @@ from msgspec import Meta, Struct
 from quorate.core.quorum import Quorums
 from quorate.errors import ConfigurationError
 from quorate.lab.adversary.registry import REPLICA_STRATEGIES
-from quorate.lab.attack.control import Behave, Command, Isolate, Lie, NotRunning, Rejoin, Tell, ask, wake
+from quorate.lab.attack.control import Behave, Command, Isolate, Lie, NoAnswer, NotRunning, Rejoin, Tell, ask, wake
 
 PAUSE_SECONDS: Final = 5.0
+ANSWER_SECONDS: Final = 2.0
+"""A replica that does not answer for so long stands still."""
 
 
 class LiveInjection(Struct, frozen=True, forbid_unknown_fields=True):
@@ -59,6 +61,7 @@ class Interventions:
         if deed.what == "end":
             await self._end(deed.who)
             return
+        faulty = faulty | await self._standing_still()  # the page learns of a standstill only some seconds later
         if len(faulty | {deed.who}) > self._quorums.faults:
             already = ", ".join(map(str, sorted(faulty - {deed.who})))
             raise ConfigurationError(
@@ -75,6 +78,11 @@ class Interventions:
                 os.kill((await ask(self._folder(deed.who), Tell())).pid, signal.SIGKILL)
             case "pause":
                 _pause((await ask(self._folder(deed.who), Tell())).pid)
+
+    async def _standing_still(self) -> set[int]:
+        asking = (ask(self._folder(at), Tell(), ANSWER_SECONDS) for at in range(self._quorums.replica_count))
+        answers = await asyncio.gather(*asking, return_exceptions=True)
+        return {at for at, answer in enumerate(answers) if isinstance(answer, NoAnswer)}
 
     async def _end(self, replica: int) -> None:
         """End a replica's faults, whoever started them."""

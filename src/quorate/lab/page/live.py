@@ -22,7 +22,7 @@ from quorate.errors import ConfigurationError, QuorateError
 from quorate.lab.attack.callers import now
 from quorate.lab.attack.control import LabStatus, NoAnswer, Watch, ask, is_held
 from quorate.lab.attack.members import Laboratory, load_laboratory
-from quorate.lab.page.interventions import Interventions, decode_injection
+from quorate.lab.page.interventions import ANSWER_SECONDS, Interventions, decode_injection
 from quorate.lab.page.live_episodes import MARGIN, Episode, Episodes, is_of_view_change
 from quorate.lab.page.live_fates import join
 from quorate.lab.page.live_history import SETTLED, SILENT, RunningMaximum, WatchedReplica, with_changes
@@ -33,7 +33,6 @@ from quorate.lab.page.visitor import Visitor
 from quorate.lab.run_file.lines import Line, encode_line, header
 
 PULL_SECONDS: Final = 0.5
-ANSWER_SECONDS: Final = 2.0
 NUMBERS_A_SECOND: Final = 2
 """Maximum number of sequence numbers sampled per second. A viewer needs many seconds for each."""
 EVENTS_MAX: Final = 10_000

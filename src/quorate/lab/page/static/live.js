@@ -2,6 +2,7 @@
 
 import { ask } from "./api.js";
 import { chooseDeed } from "./breaking.js";
+import { closeCard } from "./card.js";
 import { say, title } from "./display.js";
 import { $, button, refill } from "./dom.js";
 import { findEvidence } from "./evidence.js";
@@ -139,6 +140,7 @@ export class Live {
   async order(path, question = null) {
     try {
       await ask(path, question);
+      closeCard(); // it would hold back the picture of what this does
       this.isWanted = true;
     } catch (error) {
       notify(error.message);
