@@ -3,6 +3,7 @@
 import socket
 import struct
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
@@ -129,6 +130,49 @@ def test_a_user_with_rules_is_covered(gateway, connect):
 def test_the_copy_of_a_pipeline_or_transaction_does_not_wait(gateway, connect, sent, replies):
     connect().give_up(sent)
     assert connect().ask(sent) == replies
+
+
+@pytest.mark.parametrize("is_watch_answered", [False, True])
+def test_a_transaction_is_recognised_by_the_keys_that_it_watches(gateway, connect, is_watch_answered):
+    first = connect()
+    if is_watch_answered:
+        resume(gateway)
+        first.ask("WATCH v w")
+        gateway.invoker.is_holding = True
+    first.give_up(("" if is_watch_answered else "WATCH v w;") + "MULTI; SET v 1; EXEC")
+    resume(gateway)
+    assert connect().ask("WATCH w; MULTI; SET w 2; EXEC") == "+OK +OK +QUEUED *1"
+    assert (again := connect()).ask("WATCH w v; MULTI; SET v 2; EXEC") == "+OK +OK +QUEUED -TIMEOUT"
+    assert again.ask("WATCH w v; MULTI; SET v 2; EXEC") == "+OK +OK +QUEUED *1"
+
+
+@pytest.mark.parametrize("watch", ["WATCH v", "UNWATCH"])
+def test_an_equal_transaction_is_refused_once_with_or_without_its_watch(gateway, connect, watch):
+    connect().give_up("WATCH v; MULTI; INCR v; EXEC")
+    resume(gateway)
+    assert connect().ask(f"{watch}; MULTI; INCR v; EXEC") == "+OK +OK +QUEUED -TIMEOUT"
+    assert connect().ask(f"{watch}; MULTI; INCR v; EXEC") == "+OK +OK +QUEUED *1"
+
+
+def test_redis_py_does_not_commit_the_function_of_a_transaction_twice(gateway):
+    pauses = iter([True])
+
+    def add_one(pipeline):
+        value = int(pipeline.get("v") or 0)
+        pipeline.multi()
+        pipeline.set("v", value + 1)
+        gateway.invoker.is_holding = next(pauses, False)
+
+    def resume_after_the_close():
+        eventually(lambda: gateway.server.roster.abandoned._senders, "the close")
+        resume(gateway)
+
+    resume(gateway)
+    with redis.Redis("127.0.0.1", gateway.port, socket_timeout=1) as caller, ThreadPoolExecutor() as pool:
+        pool.submit(resume_after_the_close)
+        with pytest.raises(redis.ResponseError, match="This copy was not executed"):
+            caller.transaction(add_one, "v")
+        assert caller.get("v") == b"1"
 
 
 def test_many_refusals_all_arrive(gateway, connect, monkeypatch):

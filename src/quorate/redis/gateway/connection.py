@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import Final
 
@@ -74,7 +74,7 @@ from quorate.redis.gateway.transaction import (
     judge_again,
     may_have_large_reply,
 )
-from quorate.redis.gateway.unanswered import as_transaction, resendable
+from quorate.redis.gateway.unanswered import as_transaction, forms_of_transaction, resendable
 
 OUTPUT_BYTES_MAX: Final = 1 << 20
 """Maximum bytes of locally generated replies to buffer before waiting for the client to read them."""
@@ -97,6 +97,7 @@ class Connection:
         "_singly",
         "_transaction",
         "_unanswered",
+        "_watched",
         "complaint",
         "is_closing",
         "is_generous",
@@ -118,6 +119,8 @@ class Connection:
         """The raw commands of the operation in progress. Empty: there is none."""
         self._transaction = b""
         """The raw commands between MULTI and EXEC, while EXEC is in progress."""
+        self._watched: Collection[WatchedKey] = ()
+        """The keys that `_transaction` watches."""
         self._denied: list[str] = []
         """The commands that scripts in the current operation may not call."""
         self._singly: deque[bytes] = deque()
@@ -288,8 +291,10 @@ class Connection:
     def remember_unanswered(self) -> None:
         """Have a copy refused of each write that may still be executed, since the client has given up waiting."""
         sent = as_transaction(self._transaction) if self._transaction else self._unanswered + b"".join(self._singly)
-        if self._blocked is None and (commands := resendable(self._scanner.preview(sent), self.session.database)):
-            self._roster.abandoned.remember(self.session, commands)
+        session = self.session
+        watched = self._watched if self._transaction else session.watched
+        if self._blocked is None and (commands := resendable(self._scanner.preview(sent), session.database, watched)):
+            self._roster.abandoned.remember(session, commands)
             self._roster.stop_express()
 
     def abandon(self) -> None:
@@ -356,10 +361,11 @@ class Connection:
         session, abandoned = self.session, self._roster.abandoned
         return abandoned.concerns(session) and any(abandoned.has(session, raw) for raw in split_commands(commands))
 
-    def _refuses_copy(self, raw: bytes, sent: bytes = b"") -> bool:
-        """Answer a command or transaction with an error if it may repeat an abandoned one. *sent* is its EXEC."""
-        if is_copy := self._roster.abandoned.take(self.session, raw):
-            self._roster.journal.note_refusal(self.session, sent or raw, REFUSED_COPY)
+    def _refuses_copy(self, raw: bytes, *forms: bytes) -> bool:
+        """Answer a command with an error if it may repeat an abandoned one. EXEC has the *forms* of its transaction."""
+        taken = [self._roster.abandoned.take(self.session, form) for form in forms or (raw,)]
+        if is_copy := any(taken):
+            self._roster.journal.note_refusal(self.session, raw, REFUSED_COPY)
             self._reply(REFUSED_COPY)
         return is_copy
 
@@ -446,10 +452,10 @@ class Connection:
         if not commands and not watched:
             self._send(finish_transaction(session, self._roster, queue, replies.array([])))
             return None
-        if self._refuses_copy(as_transaction(commands), command.raw):
+        if self._refuses_copy(command.raw, *forms_of_transaction(commands, watched)):
             return None
         self._unanswered = command.raw
-        self._transaction = commands
+        self._transaction, self._watched = commands, watched
         self.is_reading = False
         self.is_generous = may_have_large_reply(queue)
         self._finish = partial(finish_transaction, session, self._roster, queue)

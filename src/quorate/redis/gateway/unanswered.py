@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from quorate.redis.engine.numbers import parse_integer
+from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway.blocking import BLOCKING, parse_blocking
 from quorate.redis.gateway.forms import SPECIAL_NAMES
 from quorate.redis.gateway.reading import first_that_writes
 from quorate.redis.gateway.scanner import Command
-from quorate.redis.gateway.session import Queue
+from quorate.redis.gateway.session import Queue, WatchedKey
 from quorate.redis.gateway.transaction import commands_to_ship
 
 _MULTI: Final = b"*1\r\n$5\r\nMULTI\r\n"
@@ -22,16 +23,28 @@ def as_transaction(commands: bytes) -> bytes:
     return _MULTI + commands + _EXEC
 
 
-def resendable(commands: Iterable[Command], database: int) -> list[tuple[int, bytes]]:
+def forms_of_transaction(commands: bytes, watched: Collection[WatchedKey]) -> Iterator[bytes]:
+    """Yield what a copy of a transaction is recognised by: its commands, and the keys that it watches.
+
+    A client that watches keys computes its commands again from what it reads, which may be the first one's result.
+    """
+    yield as_transaction(commands)
+    if watched:
+        yield encode_command([b"WATCH", *(b"%d %b" % key for key in sorted(watched))])
+
+
+def resendable(commands: Iterable[Command], database: int, watched: Iterable[WatchedKey]) -> list[tuple[int, bytes]]:
     """Return each command or whole transaction with its database, or nothing if none of them writes.
 
     The reads of a pipeline belong to it. If their copies waited, the client would give up and send its writes again.
     """
-    found = list(_for_the_cluster(commands, database))
+    found = list(_for_the_cluster(commands, database, set(watched)))
     return found if any(first_that_writes(raw) for _, raw in found) else []
 
 
-def _for_the_cluster(commands: Iterable[Command], database: int) -> Iterator[tuple[int, bytes]]:
+def _for_the_cluster(
+    commands: Iterable[Command], database: int, watched: set[WatchedKey]
+) -> Iterator[tuple[int, bytes]]:
     queue, begun_in = None, database
     for command in commands:
         if command.refusal:
@@ -40,11 +53,15 @@ def _for_the_cluster(commands: Iterable[Command], database: int) -> Iterator[tup
             database = number
         if queue is not None and command.name in (b"exec", b"discard"):
             if command.name == b"exec":
-                yield begun_in, as_transaction(commands_to_ship(queue))
-            queue = None
+                yield from ((begun_in, form) for form in forms_of_transaction(commands_to_ship(queue), watched))
+            queue, watched = None, set()
         elif queue is not None:
             queue.commands.append(command)
         elif command.name == b"multi":
             queue, begun_in = Queue(), database
+        elif command.name == b"watch":
+            watched.update((database, key) for key in command.arguments()[1:])
+        elif command.name == b"unwatch":
+            watched.clear()
         elif command.name not in SPECIAL_NAMES or (command.name in BLOCKING and parse_blocking(command) is None):
             yield database, command.raw
