@@ -2,15 +2,18 @@
 
 import socket
 import struct
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 
 import pytest
 import redis
 
 from quorate.errors import RequestTimeout
+from quorate.host.system import IS_LINUX
 from quorate.redis.gateway import abandoned, client, connection, express
+from quorate.redis.gateway.users import User, Users
 from support.clusters import eventually
 from support.deadlines import scaled
 from support.needs import needs_native
@@ -243,3 +246,87 @@ def test_the_native_path_misses_neither_a_close_nor_a_copy(gateway, connect, mon
     again = connect()
     assert [again.ask(command) for command in ("PING", "PING", "INCR n")] == ["+PONG", "+PONG", "-TIMEOUT"]
     eventually(lambda: again.ask("PING") and again.served.is_aboard, "the native path again")
+
+
+@contextmanager
+def frozen(gateway):
+    """The gateway's loop stands still. Afterwards its cluster answers at once."""
+    has_stopped, goes_on = threading.Event(), threading.Event()
+
+    def stand_still():
+        has_stopped.set()
+        goes_on.wait()
+        gateway.invoker.is_holding = False
+        gateway.invoker.release()
+
+    gateway._loop.call_soon_threadsafe(stand_still)
+    assert has_stopped.wait(scaled(20))
+    try:
+        yield
+    finally:
+        goes_on.set()
+
+
+@pytest.fixture
+def send_and_close(gateway):
+    """Only the sending half is closed: without a password, the gateway has to trace the socket to its user."""
+    with ExitStack() as stack:
+
+        def send(command, seconds):
+            unaccepted = stack.enter_context(socket.create_connection(("127.0.0.1", gateway.port), timeout=scaled(20)))
+            unaccepted.sendall(redis_array(command))
+            time.sleep(seconds)
+            unaccepted.shutdown(socket.SHUT_WR)
+            return unaccepted
+
+        yield send
+
+
+on_linux = pytest.mark.skipif(not IS_LINUX, reason="only Linux tells when data arrived")
+
+
+@on_linux
+@pytest.mark.parametrize("is_native", [False, pytest.param(True, marks=needs_native)])
+@pytest.mark.parametrize("is_read", [False, True])
+@pytest.mark.parametrize("closed_copies", [0, 2])
+def test_a_write_counts_once_if_the_gateway_pauses_too(
+    gateway, connect, send_and_close, monkeypatch, is_native, is_read, closed_copies
+):
+    monkeypatch.setattr(express, "STALLED_SECONDS", 0.3)
+    monkeypatch.setattr(abandoned, "STALLED_SECONDS", 3600)
+    first = connect()
+    if is_native:
+        monkeypatch.setattr(client, "PLAIN_ANSWERS", 1)
+        resume(gateway)
+        eventually(lambda: first.ask("EXISTS n") and first.served.is_aboard, "the native path")
+        gateway.invoker.is_holding = True
+    if is_read:
+        first.send("INCR n")
+        eventually(lambda: gateway.invoker._held, "the wait")
+    with frozen(gateway):
+        if not is_read:
+            first.send("INCR n")
+        time.sleep(0.4)
+        first.close()
+        for _ in range(closed_copies):
+            send_and_close("INCR n", 3 * STALLED)
+        last = send_and_close("INCR n", 0)
+    assert last.recv(8) == b"-TIMEOUT"
+    assert connect().ask("INCRBY n 0") == ":1"
+
+
+def test_writes_that_nobody_waited_for_all_count_after_a_pause_of_the_gateway(gateway, send_and_close, monkeypatch):
+    monkeypatch.setattr(client, "STALLED_SECONDS", 0.3)
+    with frozen(gateway):
+        senders = [send_and_close("INCR n", 0) for _ in range(3)]
+        time.sleep(0.4)
+    assert sorted(sender.recv(2) for sender in senders) == [b":1", b":2", b":3"]
+
+
+def test_a_client_without_the_password_has_nothing_refused_to_others(gateway, send_and_close, monkeypatch):
+    monkeypatch.setattr(gateway.server.roster, "users", Users(User(b"default", b"secret", gateway.invoker), []))
+    with frozen(gateway):
+        stranger = send_and_close("INCR n", 3 * STALLED)
+    assert stranger.recv(7) == b"-NOAUTH"
+    with redis.Redis("127.0.0.1", gateway.port, password="secret") as caller:
+        assert caller.incr("n") == 1

@@ -96,6 +96,7 @@ class Client(asyncio.Protocol):
         "_connection",
         "_ended_at",
         "_express",
+        "_has_given_up",
         "_is_handing_over",
         "_is_read_paused",
         "_is_trying",
@@ -120,6 +121,7 @@ class Client(asyncio.Protocol):
         self._answer_seconds = server.limits.answer_seconds
         self._ended_at: float | None = None
         """When the client closed its sending side. Each reply within `HALF_CLOSED_SECONDS` moves this forward."""
+        self._has_given_up = False
         self._answer: asyncio.Future[bytes] | None = None
         """The result of the operation in progress, unless the fast path submitted it."""
         self._is_handing_over = False
@@ -169,13 +171,14 @@ class Client(asyncio.Protocol):
         connection = self._connection
         self.session.active_at = self._server.roster.clock()
         connection.receive_data(data)
+        self.look_for_close()
         if not connection.is_waiting:
             self._advance()
         elif self._is_far_ahead():
             self._pause_reading()
 
     def eof_received(self) -> bool:
-        self._note_giving_up()
+        self._note_end()
         self._ended_at = self._server.roster.clock()
         if self._condition is not None:
             self._transport.abort()  # a blocked client has disconnected
@@ -193,7 +196,7 @@ class Client(asyncio.Protocol):
         self._advance()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._note_giving_up()
+        self._note_end()
         self._connection.abandon()
         if self._answer is not None and self._connection.is_popping:
             self._server.giving_back.expect(self._answer)
@@ -203,11 +206,27 @@ class Client(asyncio.Protocol):
         self._server.roster.close(self.session)
         self._server.dismiss(self.session)
 
-    def _note_giving_up(self) -> None:
+    def _note_end(self) -> None:
+        if self._connection.is_waiting and perf_counter() - self.session.asked_at > STALLED_SECONDS:
+            self._note_giving_up()
+
+    def look_for_close(self, answered: bytes = b"") -> None:
+        """Ask the kernel whether the client has given up while the gateway itself stood still.
+
+        The event loop would report that close too late: after the reply, or after the copy. A connection that has asked
+        something lately cannot have waited long, so a busy one costs no system call. *answered* are commands whose
+        replies the fast path has just written.
+        """
+        if perf_counter() - self.session.asked_at > STALLED_SECONDS and not self._transport.is_closing():
+            connected = self._transport.get_extra_info("socket")
+            if connected is not None and system.silence_before_close(connected.fileno()) > STALLED_SECONDS:
+                self._note_giving_up(answered)
+
+    def _note_giving_up(self, answered: bytes = b"") -> None:
         """At the first sign of the connection's end, expect the client to resend what it has long waited for."""
-        is_stalled = self._connection.is_waiting and perf_counter() - self.session.asked_at > STALLED_SECONDS
-        if is_stalled and not self._has_ended:
-            self._connection.remember_unanswered()
+        if not (self._has_given_up or self._has_ended):
+            self._has_given_up = True
+            self._connection.remember_unanswered(answered)
 
     def push(self, output: bytes) -> None:
         """Send a message that the client subscribed to."""
@@ -345,6 +364,7 @@ class Client(asyncio.Protocol):
             asyncio.get_running_loop().call_soon(self._board_express)  # when this reply is written
 
     def _conclude(self, result: bytes | None, failure: RequestFailed | None) -> None:
+        self.look_for_close()
         self._is_trying = False
         may_be_gone = self._has_ended or self._transport.is_closing()
         undoing = self._connection.giving_back(result) if may_be_gone and result is not None else []

@@ -5,7 +5,8 @@ such sockets in one pass. At the first input that is not a plain command, `Clien
 
 Commands that inspect or affect all clients (MONITOR, CLIENT LIST, CLIENT PAUSE, CONFIG SET) call `Express.stop`, which
 returns every client to Python and briefly suspends the fast path. Subscriptions and INFO do not. An operation that
-stalls does, because the fast path would not notice that its client gives up (`abandoned`).
+stalls does, and so does a stall of the event loop, because the fast path would not notice that a client gives up
+(`abandoned`).
 """
 
 from __future__ import annotations
@@ -73,6 +74,9 @@ class ExpressClient(Protocol):
     def receive_from_express(self, result: bytes | None, failure: RequestFailed | None) -> None:
         """Handle the result or failure of an operation that the fast path submitted."""
 
+    def look_for_close(self, answered: bytes = b"") -> None:
+        """Find out whether the client had given up before the commands *answered* got their replies."""
+
 
 def plain_traffic(
     limits: ScanLimits,
@@ -112,6 +116,8 @@ class Express:
         self._recent: list[Answer] = []
         """The operations that were submitted since the last look for stalls."""
         self._next_look: asyncio.TimerHandle | None = None
+        """It is set as long as there are clients."""
+        self._looked_at = 0.0
         self._traffic = plain_traffic(limits, self._hand_back, self._note_later)
         self._loop.add_reader(self._traffic.fileno(), self._turn)
 
@@ -131,6 +137,8 @@ class Express:
         except OSError:  # there are too many open files
             return False
         self._traffic.admit(client.session.number, copy, head)
+        if self._next_look is None:
+            self._look_later([])
         return True
 
     def dismiss(self, client: ExpressClient) -> tuple[bytes, bool] | None:
@@ -171,25 +179,33 @@ class Express:
     def _excludes_heavy_clients(self) -> bool:
         return excludes_heavy_clients(self._invoker, len(self._clients))
 
+    @property
+    def _has_loop_stalled(self) -> bool:
+        return perf_counter() - self._looked_at > STALLED_SECONDS
+
     def _turn(self) -> None:
+        if self._has_loop_stalled:  # input may be handled before the overdue look
+            self.stop()
         self._traffic.heavy_bytes = HEAVY_BYTES if self._excludes_heavy_clients else None
         submitted, left = self._traffic.turn()
         if submitted:
             self._invoker.submit_all(submitted, self._answer_seconds)
             self._recent += map(itemgetter(2), submitted)
-            if self._next_look is None:
-                self._look_for_stalls([])
         for number, data in left:
             self._clients[number].leave_express(read=data)
 
     def _look_for_stalls(self, earlier: list[Answer]) -> None:
-        """Stop if one of the operations that were in progress at the last look still is."""
-        if not all(answer.done() for answer in earlier):
+        """Stop if one of the operations that were in progress at the last look still is, or if this look is late."""
+        if self._has_loop_stalled or not all(answer.done() for answer in earlier):
             self.stop()
         self._next_look = None
-        if recent := self._recent:
-            self._recent, waiting = [], [answer for answer in recent if not answer.done()]
-            self._next_look = self._loop.call_later(STALLED_SECONDS / 2, self._look_for_stalls, waiting)
+        recent, self._recent = self._recent, []
+        if self._traffic.client_count:
+            self._look_later([answer for answer in recent if not answer.done()])
+
+    def _look_later(self, waiting: list[Answer]) -> None:
+        self._looked_at = perf_counter()
+        self._next_look = self._loop.call_later(STALLED_SECONDS / 2, self._look_for_stalls, waiting)
 
     # The invoker calls these while it delivers results, so anything that may submit an operation is deferred.
 
@@ -200,6 +216,7 @@ class Express:
     def _note(self, client: ExpressClient, commands: bytes, result: bytes, seconds: float) -> None:
         session = client.session
         session.asked_at = perf_counter() - seconds
+        client.look_for_close(commands)
         self._roster.journal.note(session, commands, result)
         self._roster.journal.statistics.native_commands += len(names_of(commands))
         client.weight.note(len(commands), len(result) + script_weight(commands))

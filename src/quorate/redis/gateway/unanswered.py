@@ -33,19 +33,21 @@ def forms_of_transaction(commands: bytes, watched: Collection[WatchedKey]) -> It
         yield encode_command([b"WATCH", *(b"%d %b" % key for key in sorted(watched))])
 
 
-def resendable(commands: Iterable[Command], database: int, watched: Iterable[WatchedKey]) -> list[tuple[int, bytes]]:
+def resendable(
+    commands: Iterable[Command], database: int, watched: Iterable[WatchedKey], queue: Queue | None
+) -> list[tuple[int, bytes]]:
     """Return each command or whole transaction with its database, or nothing if none of them writes.
 
     The reads of a pipeline belong to it. If their copies waited, the client would give up and send its writes again.
     """
-    found = list(_for_the_cluster(commands, database, set(watched)))
+    found = list(_for_the_cluster(commands, database, set(watched), queue and Queue(list(queue.commands))))
     return found if any(first_that_writes(raw) for _, raw in found) else []
 
 
 def _for_the_cluster(
-    commands: Iterable[Command], database: int, watched: set[WatchedKey]
+    commands: Iterable[Command], database: int, watched: set[WatchedKey], queue: Queue | None
 ) -> Iterator[tuple[int, bytes]]:
-    queue, begun_in = None, database
+    begun_in = database
     for command in commands:
         if command.refusal:
             continue
