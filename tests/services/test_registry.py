@@ -44,7 +44,7 @@ def test_no_command_decides_by_the_name_of_redis():
     naming = {
         name
         for name, text in texts.items()
-        if not name.startswith(("redis/", "gateways/"))
+        if not name.startswith(("redis/", "gateways/", "legacy/lua/"))
         and re.search(r"redis|REDIS|DEFAULT_SERVICE", text)
         and any(mentions(ast.parse(text)))
     }

@@ -19,7 +19,7 @@ from quorate.objects.wire.calls import Returned, decode_answer
 
 PINNED_MODULES = (
     *("quorate.batteries", "quorate.errors", "quorate.objects.containers", "quorate.objects.hints"),
-    *("quorate.objects.instances", "quorate.objects.values.model_input", "quorate.objects.upgrade"),
+    *("quorate.objects.instances", "quorate.objects.model_input", "quorate.objects.upgrade"),
 )
 """The only modules that results may name. A class that moves out of one has to keep its `__module__`."""
 _MODULES = "|".join(module.name for module in iter_modules(quorate.__path__))
