@@ -34,4 +34,5 @@ def _replace_sockets() -> None:
                 os.dup2(null.fileno(), descriptor, inheritable=False)
 
 
-os.register_at_fork(after_in_child=_replace_sockets)
+if hasattr(os, "register_at_fork"):  # receipts are verified on Windows too
+    os.register_at_fork(after_in_child=_replace_sockets)
