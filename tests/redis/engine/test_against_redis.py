@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from support.redis.random_commands import TEMPLATES, one_command
 from support.redis.replies import check_reply, parsed_reply
+from support.redis.subjects import create_consumer
 from support.samples import short_and_long
 
 
@@ -41,14 +42,6 @@ def test_replies_are_those_of_redis(family: str, protocol: int, oracle: Any, new
                 create_consumer(oracle, words)
 
     check()
-
-
-def create_consumer(oracle: Any, words: list[str]) -> None:
-    """Redis 7.0 creates no consumer that gets no entry. Later versions do."""
-    if words[0].upper() == "XREADGROUP":
-        oracle.ask("XGROUP", "CREATECONSUMER", words[-2], *words[2:4])
-    elif words[0].upper() in ("XCLAIM", "XAUTOCLAIM"):
-        oracle.ask("XGROUP", "CREATECONSUMER", *words[1:4])
 
 
 def test_zscan_gives_the_value_of_a_large_score(oracle, subject):

@@ -11,7 +11,7 @@ from quorate.redis.engine import encode_operation
 from quorate.redis.engine.operation import Messages, decode_heard
 from support.redis.listening import Follower, Listener
 from support.redis.random_commands import TEMPLATES, random_command
-from support.redis.subjects import Oracle, Subject
+from support.redis.subjects import Oracle, Subject, create_consumer
 
 COMMANDS_OF_A_FAMILY = 800
 _OF_CHANCE = {"SPOP", "RANDOMKEY"}
@@ -42,7 +42,8 @@ def test_commands_are_followed_by_the_messages_of_redis(
     for _ in range(COMMANDS_OF_A_FAMILY):
         words = random_command(choose, family)
         arguments = [word.encode("latin-1") for word in words]
-        oracle.ask(*arguments)
+        if not oracle.ask(*arguments).startswith(b"-"):
+            create_consumer(oracle, words)
         reply = subject.ask(*arguments, database=database)
         if words[0].upper() == "SELECT" and reply == b"+OK\r\n":
             database = int(words[1])

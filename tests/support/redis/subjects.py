@@ -92,3 +92,11 @@ class Subject:
         other.service.install(1, leaves_of(self.service, 1, digest))
         other.time, other.asked = self.time, self.asked
         return other
+
+
+def create_consumer(oracle: Oracle, words: list[str]) -> None:
+    """Redis 7.0 creates no consumer that gets no entry. Later versions do."""
+    if words[0].upper() == "XREADGROUP":
+        oracle.ask("XGROUP", "CREATECONSUMER", words[-2], *words[2:4])
+    elif words[0].upper() in ("XCLAIM", "XAUTOCLAIM"):
+        oracle.ask("XGROUP", "CREATECONSUMER", *words[1:4])
