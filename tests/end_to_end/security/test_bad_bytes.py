@@ -145,7 +145,7 @@ def test_a_frame_above_the_limit_closes_the_link(
 
     def throw(link: Link) -> None:
         assert isinstance(link, StreamLink)
-        link._transport.write(b"\xff\xff\xff\xff" + b"x" * 1000)
+        link._transport.write(link._cipher.encrypt(b"\xff\xff\xff\xff" + b"x" * 1000))
 
     throw_as_client(shared_cluster, throw)
 
