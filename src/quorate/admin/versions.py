@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import secrets
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from difflib import unified_diff
@@ -12,6 +13,7 @@ from typing import Any, NamedTuple
 from quorate.admin.standing import ClusterStatus, standing_of
 from quorate.admin.ui import UI
 from quorate.backup.classes import has_versions, module_of
+from quorate.backup.fetching import Fetcher
 from quorate.client.aio import AsyncClient
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
@@ -87,12 +89,26 @@ async def difference(client: AsyncClient) -> list[str]:
     return lines
 
 
-def _lines_by_file(module: Path, source: bytes) -> dict[str, list[str]]:
+def _files_of(module: Path, source: bytes) -> dict[str, bytes]:
     own, others = split(source)
-    files = others | {path_below_root(module): own}
+    return others | {path_below_root(module): own}
+
+
+async def _files_in_force(client: AsyncClient, version: str | None) -> dict[str, bytes]:
+    """Return the files of the active version, from this machine's archive or else from the replicas."""
+    if not version:
+        return {}
+    path = path_of(client.configuration.service)
+    if (source := Archive(path).find(version)) is None:
+        fetched = await Fetcher(client, secrets.randbits(63)).sources(version)
+        source = next((one for one in fetched if version_of(one) == version), b"")
+    return _files_of(path, source)
+
+
+def _lines_by_file(module: Path, source: bytes) -> dict[str, list[str]]:
     return {
         name: [one.decode(errors="backslashreplace").expandtabs() for one in text.splitlines()]
-        for name, text in files.items()
+        for name, text in _files_of(module, source).items()
     }
 
 
@@ -124,7 +140,9 @@ async def _plan(client: AsyncClient, infos: dict[str, ClassInfo], version: str, 
     answer = decode_answer(await client.ask_later(operation, only_reads=True, timeout=timeout))
     if not isinstance(answer, Returned):
         raise RequestFailed("nothing was changed: the replicas do not describe their classes")
-    plan = plan_upgrade(read_catalogue(answer.values[0]), infos, version, await state_format_of(client, timeout / 2))
+    catalogue = read_catalogue(answer.values[0])
+    files = await _files_in_force(client, catalogue.version)
+    plan = plan_upgrade(catalogue, files, infos, version, await state_format_of(client, timeout / 2))
     if plan.unreadable:
         raise RequestFailed(f"nothing was changed: {'; '.join(plan.unreadable)}")
     return plan

@@ -65,6 +65,19 @@ def test_a_version_counts_as_soon_as_it_is_staged(start_cluster, tmp_path, monke
     run(scenario())
 
 
+def test_a_renamed_attribute_is_noticed_on_a_machine_without_the_old_version(start_cluster, tmp_path, monkeypatch):
+    source = "import quorate\n@quorate.replicated\nclass Tally:\n    n = 0\n    def add(self): self.n += 1\n"
+    monkeypatch.chdir(tmp_path)
+    Path("tally.py").write_text(source)
+    cluster = start_cluster("--service", "tally", "--replicas", "1", with_redis=False).wait_until_up()
+    quorate("objects", "call", str(cluster.directory), "Tally", "t", "add")
+
+    (elsewhere := tmp_path / "elsewhere").mkdir()
+    monkeypatch.chdir(elsewhere)
+    Path("tally.py").write_text(source.replace("n = 0", "m = 0").replace("self.n", "self.m"))
+    assert "Tally loses `n`" in quorate("upgrade", str(cluster.directory), "tally", "--dry-run")
+
+
 def test_the_plan_comes_before_each_approval(start_cluster, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (module := Path("registry.py")).write_text(SOURCE)

@@ -33,19 +33,29 @@ def test_fields_and_migrations_are_listed(bank_of):
     assert '"cents" is withdrawn' in bank.plan(BEFORE).changes[-1]
 
 
-def test_an_attribute_without_an_annotation_is_a_field_if_a_method_assigns_it(bank_of):
-    source = "LIMIT = 5\nn = 0\ndef add(self):\n    self.n += 1\n    return self.n\n"
-    renamed = source.replace("n = 0", "m = 0").replace("self.n", "self.m")
-    migration = "def upgrade(self, old): self.m = old.get('n', 0)"
+@pytest.mark.parametrize("state_format", [6, 7])
+@pytest.mark.parametrize(
+    ("name", "stored", "method"),
+    [
+        ("n", "n", "self.n += 1"),
+        ("N", "N", "self.N += 1"),
+        ("__n", "_Account__n", "self.__n += 1"),
+        ("n", "n", "setattr(self, 'n', 1)"),
+        ("n", "n", "pass  # an earlier version may have assigned it"),
+    ],
+)
+def test_an_attribute_without_an_annotation_is_not_dropped_unasked(bank_of, name, stored, method, state_format):
+    source = f"LIMIT = 5\n{name} = 0\ndef add(self): {method}\n"
     bank = bank_of(source)
+    bank.state_format = state_format
     bank["a"].add()
 
-    assert bank.plan(renamed).may_lose_values
-    assert "Account loses `n`" in bank.plan(renamed).warnings[0]
-    for harmless in source.replace("LIMIT = 5", ""), source.replace("n = 0", "n: int = 0"), renamed + migration:
+    plan = bank.plan("m = 0\n")
+    assert plan.may_lose_values
+    assert plan.warnings == [f"Account loses `{stored}`, with the stored values"]
+    migrated = f"m = 0\ndef upgrade(self, old): self.m = old.get('{stored}', 0)"
+    for harmless in source.replace("LIMIT = 5", ""), f"{name}: int = 0", migrated:
         assert not bank.plan(harmless).may_lose_values
-    bank.switch(renamed + migration)
-    assert bank["a"].add() == 2
 
 
 def test_classes_and_objections_are_listed(bank_of):

@@ -76,8 +76,11 @@ class Bank(Replica):
     def plan(self, body, head=HEAD):
         answer = decode_answer(self.ask(encode_plain([("", "", READ_CATALOGUE.name, ())]), False))
         catalogue, version = read_catalogue(answer.values[0]), self.write(body, head)
+        sources = self.service.versions.sources(catalogue.version) if catalogue.version else {}
         try:
-            return plan_upgrade(catalogue, self.service.versions.class_infos(version), version, self.state_format)
+            return plan_upgrade(
+                catalogue, sources, self.service.versions.class_infos(version), version, self.state_format
+            )
         finally:
             self.service.try_version(version)  # returns to the modules in force
 

@@ -54,7 +54,7 @@ from quorate.objects.declaration.inherited_migrations import Link, chains_of
 from quorate.objects.declaration.methods import READS, Method
 from quorate.objects.determinism.listed_sets import unsorted_dump, unsorted_loop
 from quorate.objects.determinism.module_values import ModuleValues
-from quorate.objects.determinism.outline import assigned_attributes, module_in
+from quorate.objects.determinism.outline import module_in
 from quorate.objects.values import codec
 from quorate.objects.values.descriptors import shows
 from quorate.objects.values.hints import Given, Type, TypeMismatch, are_simple, classes_of, record_of, type_of
@@ -225,11 +225,6 @@ class ClassInfo:
         names = (name for name in dir(self.cls) if name not in annotated and not name.startswith("__"))
         members = {name: inspect.getattr_static(self.cls, name, None) for name in names}
         return frozenset(name for name, one in members.items() if not (callable(one) or hasattr(type(one), "__get__")))
-
-    @cached_property
-    def assigned(self) -> list[str]:
-        """Those of `unannotated` to which the source assigns, as in `self.n += 1`. The others are constants."""
-        return sorted(self.unannotated & assigned_attributes(self.sources.values())) if self.unannotated else []
 
     @cached_property
     def varying(self) -> list[str]:
@@ -419,7 +414,7 @@ class ClassInfo:
             self.upgrades_without_result,
             self.containers,
             self.unimported,
-            self.assigned,
+            self.unannotated,
             self.unsorted_loop,
             self.problem,
             [one.shape for one in self.types.values()],

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ast
 import sys
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from functools import cached_property, lru_cache
 from importlib import import_module
@@ -18,16 +18,6 @@ SOURCES_KEPT: Final = 16
 def tree_of(source: str | bytes) -> ast.Module:
     """Parse a file. The tree is cached for all its classes and methods, so do not modify it."""
     return ast.parse(source)
-
-
-def assigned_attributes(sources: Iterable[bytes]) -> set[str]:
-    """The names of all attributes to which one of these modules assigns."""
-    names: set[str] = set()
-    for source in sources:
-        with suppress(SyntaxError, ValueError):  # a file that is never imported
-            attributes = (node for node in ast.walk(tree_of(source)) if isinstance(node, ast.Attribute))
-            names.update(node.attr for node in attributes if isinstance(node.ctx, ast.Store))
-    return names
 
 
 def module_in(file: str) -> str:

@@ -16,6 +16,7 @@ from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.fingerprints import name_of_migration
 from quorate.objects.engine.declarations import unsupported_annotations
 from quorate.objects.engine.losses import hidden_by_properties
+from quorate.objects.schema.class_attributes import unannotated_attributes
 from quorate.objects.schema.migrations import Catalogue, History, likely_mistakes, updated
 from quorate.objects.schema.near_misses import misplaced
 from quorate.objects.schema.record_changes import RecordChange, record_changes
@@ -45,8 +46,11 @@ class Plan(NamedTuple):
     """Whether one of the warnings is about a field, an enum member or a migration that would be lost or misread."""
 
 
-def plan_upgrade(before: Catalogue, infos: Mapping[str, ClassInfo], version: str, state_format: int) -> Plan:
-    """Return the changes, warnings and objections for an upgrade to *infos*."""
+def plan_upgrade(
+    before: Catalogue, sources: Mapping[str, bytes], infos: Mapping[str, ClassInfo], version: str, state_format: int
+) -> Plan:
+    """Return the changes, warnings and objections for an upgrade to *infos*. *sources* are the files of the version in
+    force, by path."""
     after, objections = updated(before, infos, version, state_format)
     own = {after.name_of(info): info for info in infos.values() if not info.is_battery}
     in_force = [name for name, one in before.classes.items() if one.declared and one.declared.version == before.version]
@@ -58,8 +62,8 @@ def plan_upgrade(before: Catalogue, infos: Mapping[str, ClassInfo], version: str
         if (history := before.classes.get(name)) is not None:
             comparison = _Comparison(name, info, history, after.classes[name], after.renamed)
             changes += comparison.changes()
-            losses += likely_mistakes(history, info)
-            losses += (*comparison.losses(before.assigned.get(name, [])), *comparison.repetitions())
+            unannotated = unannotated_attributes(sources, info.name)
+            losses += (*likely_mistakes(history, info), *comparison.losses(unannotated), *comparison.repetitions())
             unreadable += comparison.unreadable()
             if history.declared is not None and after.classes[name].level <= history.level:
                 losses += hidden_by_properties(name, history.declared.fields, info)
@@ -130,13 +134,12 @@ class _Comparison:
             method = f"{self._title}.{name_of_migration(one.target)}"
             yield f'{method}: migration "{one.name}" is withdrawn, and migrated data is rejected'
 
-    def losses(self, assigned: list[str]) -> Iterator[str]:
-        """Report removed fields that no migration reads. *assigned* are the old ones without an annotation."""
+    def losses(self, unannotated: list[str]) -> Iterator[str]:
+        """Report removed fields that no migration reads. *unannotated* are the old ones without an annotation."""
         removed = [name for name in self._old if name not in self._new]
-        removed += (name for name in assigned if name not in self._new and name not in self._info.unannotated)
+        removed += (name for name in unannotated if name not in removed and not hasattr(self._info.cls, name))
         if lost := self._unread(removed, ""):
-            added = [name for name in (*self._new, *self._info.assigned) if name not in (*self._old, *assigned)]
-            yield _loss(self._title, lost, added, "")
+            yield _loss(self._title, lost, [name for name in self._new if name not in self._old], "")
         for name, changes in self._records.items():
             target = self._target_of(name)
             for one in changes:

@@ -167,8 +167,6 @@ class Catalogue(msgspec.Struct, array_like=True):
     """The state format in which the version was activated, or 0 if that was before format 6."""
     enums: dict[str, list[str]] = {}
     """The names of the members of each enum in a field, from format 6 on."""
-    assigned: dict[str, list[str]] = {}
-    """For each class, the attributes without an annotation that its version assigns, from format 7 on."""
 
     def name_of(self, info: ClassInfo) -> str:
         """Return a class's storage name. It is module-qualified if the short name was taken, and survives a move."""
@@ -184,20 +182,11 @@ read_catalogue: Final = msgspec.msgpack.Decoder(Catalogue).decode
 
 
 def write_catalogue(catalogue: Catalogue) -> bytes:
-    """Encode the catalogue. State formats 4 to 7 have each added fields."""
-    fields = msgspec.structs.astuple(catalogue)
-    if catalogue.version_format < features.ASSIGNED_ATTRIBUTES:
-        end = (
-            -1
-            if catalogue.version_format
-            else -3
-            if catalogue.has_agreed_values
-            else -4
-            if catalogue.is_portable
-            else -5
-        )
-        fields = fields[:end]
-    return msgspec.msgpack.encode(fields)
+    """Encode the catalogue. State formats 4, 5 and 6 have each added fields."""
+    end = (
+        None if catalogue.version_format else -2 if catalogue.has_agreed_values else -3 if catalogue.is_portable else -4
+    )
+    return msgspec.msgpack.encode(msgspec.structs.astuple(catalogue)[:end])
 
 
 def updated(
@@ -227,8 +216,6 @@ def updated(
             objections.append(f"the SortedMap of {info.name} needs state format 5: first upgrade with the old classes")
         for name, method in info.methods.items():
             history.signatures[name] = _with_signature(list(method.types), history.signatures.get(name, []))
-    if new.version_format >= features.ASSIGNED_ATTRIBUTES:
-        new.assigned = {new.name_of(info): info.assigned for info in own if info.assigned}
     return new, objections + (misplaced(own) if refuses_guesses else [])
 
 
