@@ -105,11 +105,19 @@ class RollingRestart:
     async def _restart(self, client: AsyncClient, replica_id: int, steady: float) -> Health:
         words = _words(self._command, client.configuration, replica_id)
         self._tell(f"replica {replica_id}: {shlex.join(words)}")
-        began = time.monotonic()
+        began, longest_uptime = time.monotonic(), 0.0
+
+        def judge(report: Health, asked: float) -> str | None:
+            nonlocal longest_uptime
+            uptime = report.replicas[replica_id].uptime_seconds
+            if uptime is not None and uptime < asked - began:
+                if uptime < longest_uptime:  # a supervisor has hidden the crash
+                    raise RestartAborted(f"replica {replica_id} has ended after its restart, and was started again")
+                longest_uptime = uptime
+            return doubt_after(report, replica_id, asked - began)
+
         await _execute(words, self._patience)
-        report = await self._until_calm(
-            client, lambda now, at: doubt_after(now, replica_id, at - began), self._patience, steady
-        )
+        report = await self._until_calm(client, judge, self._patience, steady)
         self._left.remove(replica_id)
         self.done.append(replica_id)
         self._tell(f"replica {replica_id} has caught up, after {time.monotonic() - began:.0f} seconds")

@@ -118,7 +118,7 @@ def test_a_replica_that_dies_late_stops_the_restart(units: Units, helpers: Any) 
     helpers.eventually(lambda: helpers.status(shop)["healthy"], "a healthy cluster", 60)
     restart = ["sh", "-c", f"kill $(cat {shop}/replica-{{n}}/lock)"]
     with ThreadPoolExecutor(1) as pool:
-        options = "--json", "--stay-up", "600", "--wait", "20"
+        options = "--json", "--stay-up", "600", "--wait", "600"
         rolling = pool.submit(helpers.quorate, "rolling", str(shop), *options, "--", *restart, seconds=120)
         helpers.eventually(lambda: units.told.count("READY=1") == 6 or rolling.done(), "the first restart", 60)
         assert not wait([rolling], timeout=20).done, "it waits, although the replica has caught up"
@@ -126,3 +126,4 @@ def test_a_replica_that_dies_late_stops_the_restart(units: Units, helpers: Any) 
         os.kill(int((shop / "replica-1" / "lock").read_text()), signal.SIGKILL)
     document = json.loads(rolling.result().stdout)
     assert (rolling.result().returncode, document["restarted"], document["left"]) == (1, [], [0, 1, 2, 3])
+    assert "was started again" in document["stopped_because"]
