@@ -14,7 +14,7 @@ from quorate.core.replica import Replica
 from quorate.files import tools as files
 from quorate.files.engine.service import FileService
 from quorate.lab.sim.rot import hashed
-from quorate.messages.access import Mark, encode_access
+from quorate.messages.access import ListProposals, Mark, encode_access
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import Batch, Batches, Chosen, Decided, Prepare, PrePrepare
 from quorate.redis.engine import RedisService
@@ -161,12 +161,13 @@ def test_a_watch_without_room_for_its_dependencies_runs_after_every_write(monkey
     assert runs == [wide]
 
 
-def test_all_run_again_after_an_administrative_request(runs):
+@pytest.mark.parametrize(("operation", "count"), [(ListProposals(0), 2), (Mark(), 1)])
+def test_all_run_again_after_an_administrative_request_that_is_no_mark(runs, operation, count):
     group = Watchers(Notes)
     group.watch(0, b"get 1")
-    group.submit(group.request((encode_access(Mark()),), 0, 2, is_signed=True))
+    group.submit(group.request((encode_access(operation),), 0, 2, is_signed=True))
     group.advance(20)
-    assert runs == [b"get 1"] * 2
+    assert runs == [b"get 1"] * count
 
 
 def test_a_state_transfer_is_a_change():

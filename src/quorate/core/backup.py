@@ -2,6 +2,8 @@
 
 The reader gets the same tree nodes as a peer during state transfer, at the same cost. A quorum vouches for their
 digests, so the reader need not trust the sender.
+
+An increment needs nothing more of a replica: its reader asks only for the nodes that have changed (BACKUP-6).
 """
 
 from __future__ import annotations
