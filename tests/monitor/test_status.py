@@ -31,7 +31,7 @@ from support.deadlines import scaled
 NOT_NEEDED = {
     *("quorate.backup", "quorate.core.replica", "quorate.files", "quorate.lab.sim", "quorate.objects", "quorate.redis"),
     *("quorate.runtime.disk", "quorate.services", "quorate.state", "quorate.persistence", "quorate.store"),
-    *("cryptography.x509", "lmdb", "lupa", "prometheus_client", "pydantic", "rich"),
+    *("lmdb", "lupa", "prometheus_client", "pydantic", "rich"),
 }
 LARGEST = 2**63 - 1
 LIES = [

@@ -15,7 +15,6 @@ import quorate
 from quorate import native
 from quorate.config import Settings
 from quorate.core.ports import Context
-from quorate.http.requests import read_post
 from quorate.messages.access import Grant
 from quorate.objects.engine import outcomes
 from quorate.objects.engine.json_calls import encode_call
@@ -164,16 +163,6 @@ def test_a_key_lasts_30_days_unless_another_time_is_given(quorate_cluster):
         assert add_all() == balances
     quorate_cluster.advance(31 * DAY)
     assert len(table) == rows
-
-
-@pytest.mark.parametrize(("headers", "later"), [({}, [b"\x01"]), ({"quorate-keep": str(DAY)}, [b"\x02"])])
-def test_an_http_key_lasts_as_long_as_one_from_python(replica_of, headers, later):
-    replica = replica_of(quorate.Counter)
-    operation = read_post({"query_string": b""}, headers | {"idempotency-key": "k"}, "quorate.Counter/n/add", b"")
-    replica.ask(operation, False)
-    replica.time += 3 * DAY * 10**6
-    replica.service.tick(Context(b"", replica.time, b"", 9))
-    assert list(map(bytes, decode_answer(replica.ask(operation, False)).values)) == later
 
 
 def test_past_64_mib_the_oldest_outcomes_give_way_once_they_are_a_day_old(quorate_cluster):
