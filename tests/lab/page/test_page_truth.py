@@ -633,6 +633,26 @@ def test_a_message_whose_arrival_nobody_has_reported_is_not_drawn_as_arrived(pag
     assert [each for each in last["ballots"] if each["by"] == 3] == []
 
 
+@pytest.mark.parametrize("second_sender", [1, 2], ids=("sent again", "passed on"))
+def test_a_slow_backup_refuses_the_first_of_two_new_views_that_wait_for_it(page, script, second_sender):
+    script.states[1] = {"lies": ("too-few-senders",), "has_lied": True}
+    script.wait()
+    for by in (1, 2, 3):
+        script.leave_view(by, range(4))
+    new_view = {"m": "NEW-VIEW", "v": 1, "chosen": [], "checkpoints": [], "as": 1}
+    script.enter_view(1, (0, 1, 2))
+    script.note(second_sender, "msg", to=3, **new_view)
+    script.note(3, "got", **new_view)
+    script.note(3, "step", e="refused", type="NewView", reason="without a quorum of VIEW-CHANGEs", sender=1)
+    script.note(3, "got", **new_view)
+    script.note(3, "step", e="entered-view", view=1)
+    script.states[3] |= {"view": 1}
+    script.wait()
+    play_live(page, script.episode())
+    drawn = page.evaluate("lab.run.flights.filter(({ m, to }) => m === 'NEW-VIEW' && to === 3)")
+    assert [(each["from"], "isRefused" in each) for each in drawn] == [(1, True), (second_sender, False)]
+
+
 def test_a_dead_replica_does_not_lie(page, script):
     for state in (FAULTS["lie"], FAULTS["kill"]):
         script.states[3] = state

@@ -23,7 +23,7 @@ def join(events: Sequence[Line], reported: Sequence[Line], places: Sequence[Watc
     if not events:
         return []
     fates = _Fates(events, reported, places)
-    return [line for event in events for line in fates.lines_of(event)]
+    return [line for event in sorted(events, key=lambda event: event["t"]) for line in fates.lines_of(event)]
 
 
 class _Fates:
@@ -32,6 +32,8 @@ class _Fates:
         self._tellers = {event["by"] for event in events}
         self._arrivals: defaultdict[Key, list[int]] = defaultdict(list)
         """Arrival times, by (receiver, message)."""
+        self._matched: defaultdict[Key, set[int]] = defaultdict(set)
+        """The arrival times that belong to an earlier copy, by (receiver, message)."""
         self._sendings: defaultdict[Key, list[int]] = defaultdict(list)
         """Send times, by (sender, receiver, message)."""
         self._refusals: defaultdict[Key, list[Line]] = defaultdict(list)
@@ -122,7 +124,12 @@ class _Fates:
             if mine := [arrival for arrival in arrivals if arrival < again and (is_first or arrival >= t)]:
                 return [max(t, min(mine))]
             return None if history.has_at("unobserved", t) else []
-        return [min((arrival for arrival in arrivals if arrival >= t), default=t)] if arrivals else None
+        if not (later := [arrival for arrival in arrivals if arrival >= t]):
+            return [t] if arrivals else None
+        # A slow replica reads several copies in a row, in the order in which they were sent.
+        matched = self._matched[receiver, key_of(message)]
+        matched.add(first := min(set(later) - matched or later))
+        return [first]
 
 
 def _plain(event: Line, sender: int) -> Line:
