@@ -70,6 +70,14 @@ def test_what_cannot_be_kept_is_refused_by_default():
         list(read_snapshot(Source(read_file("redis-8.8.rdb"))))
 
 
+@pytest.mark.parametrize("slot", [b"\xf4|\x87\1\0", b"\xfa\tslot-info\x0b15495,1,0,0"], ids=("Redis", "Valkey"))
+def test_the_file_of_a_cluster_node_lacks_the_keys_of_the_others(slot):
+    data, skipped = b"REDIS0012" + slot + b"\0\1a\1b\xff" + bytes(8), []
+    with pytest.raises(Unsupported, match="other nodes"):
+        list(read_snapshot(Source(data)))
+    assert (list(read_snapshot(Source(data), skipped.append)), len(skipped)) == ([Key(0, b"a", b"b")], 1)
+
+
 def test_a_newer_file_is_read_as_far_as_it_is_known() -> None:
     items = read_snapshot(Source(b"REDIS0020\0\1a\1b\x63\3new?"))
     assert next(items) == Key(0, b"a", b"b")

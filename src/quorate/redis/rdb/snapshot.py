@@ -87,7 +87,7 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
         raise MalformedData("this is no RDB file: it does not begin with REDIS or VALKEY and a version")
     version, is_valkey = int(head[2]), head[1] != _MAGIC
     source.skips_damaged_streams = True
-    database, deadline, is_append_only = 0, None, False
+    database, deadline, is_append_only, has_slots = 0, None, False, False
     while (code := source.byte()) != Code.END:
         source.begin_value()
         name = None
@@ -102,8 +102,11 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
                 case Code.LIBRARY:
                     yield Library(source.string())
                 case Code.FACT:
-                    is_append_only |= (source.string(), source.string()) in _APPEND_ONLY_FACTS
+                    fact = source.string(), source.string()
+                    is_append_only |= fact in _APPEND_ONLY_FACTS
+                    has_slots |= fact[0] == b"slot-info"
                 case _ if code >= _FIRST_CODE:
+                    has_slots |= code == Code.SLOT
                     _skip(source, code)
                 case _:
                     name = source.string()
@@ -120,6 +123,8 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
     if is_append_only or not source.is_at_end():
         rest = "the writes after the snapshot of an append-only file" if is_append_only else "data after the snapshot"
         skip(Skipped(0, None, f"{rest}, so any key may be out of date. {_REMEDY}"))
+    if has_slots:
+        skip(Skipped(0, None, "the keys of the other nodes of this Redis Cluster. Import each master's file in turn"))
 
 
 def _skip(source: Source, code: int) -> None:
