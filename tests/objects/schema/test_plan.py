@@ -58,6 +58,31 @@ def test_an_attribute_without_an_annotation_is_not_dropped_unasked(bank_of, name
         assert not bank.plan(harmless).may_lose_values
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "asks"),
+    [
+        ("list[int] = []", "set[int] = set()", True),
+        ("dict[str, tuple[int, ...]] = {}", "dict[str, frozenset[int]] = {}", True),
+        ("list[int] | None = None", "None | set[int] = None", True),
+        ("set[int] = set()", "list[int] = []", False),
+        ("set[int] = set()", "frozenset[int] = frozenset()", False),
+        ("list[int] = []", "list[int] | set[int] = []", False),
+    ],
+)
+def test_a_list_does_not_become_a_set_unasked(bank_of, old, new, asks):
+    read = "\ndef read(self) -> int: return 1"
+    bank = bank_of(f"tags: {old}{read}")
+    bank["a"].read()
+    assert bank.plan(f"tags: {new}{read}").may_lose_values == asks
+
+
+def test_a_list_in_a_record_does_not_become_a_set_unasked(bank_of):
+    record = "@dataclass\nclass Post: tags: {}[str]\nposts: list[Post] = []\ndef touch(self): pass"
+    bank = bank_of(record.format("list"))
+    bank["a"].touch()
+    assert "loses its order and duplicates" in bank.plan(record.format("set")).warnings[-1]
+
+
 def test_classes_and_objections_are_listed(bank_of):
     bank = bank_of(BEFORE)
     assert bank.plan("", HEAD.replace("Account", "Purse")).changes == ["Account: class removed", "Purse: class added"]

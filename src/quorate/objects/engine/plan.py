@@ -20,6 +20,7 @@ from quorate.objects.schema.class_attributes import unannotated_attributes
 from quorate.objects.schema.migrations import Catalogue, History, likely_mistakes, updated
 from quorate.objects.schema.near_misses import misplaced
 from quorate.objects.schema.record_changes import RecordChange, record_changes
+from quorate.objects.schema.type_schemas import type_schema_of
 from quorate.objects.values.annotations import excluded_fields
 from quorate.objects.values.hints import classes_of
 from quorate.objects.values.scopes import Renamed
@@ -114,10 +115,10 @@ class _Comparison:
         self._earlier = before.migrations
         self._running = [one for one in after.migrations[before.level : after.level] if not one.is_abandoned]
         self._withdrawn = before.migrations[after.level : before.level]
+        changed = (name for name, stamp in self._new.items() if self._old.get(name, stamp) != stamp)
+        self._schemas = {name: before.annotations[name][-1].schema for name in changed}
         self._records: dict[str, list[RecordChange]] = {
-            name: list(record_changes(info, name, before.annotations[name][-1].schema, renamed))
-            for name, stamp in self._new.items()
-            if self._old.get(name, stamp) != stamp
+            name: list(record_changes(info, name, schema, renamed)) for name, schema in self._schemas.items()
         }
 
     def changes(self) -> Iterator[str]:
@@ -142,6 +143,9 @@ class _Comparison:
             yield _loss(self._title, lost, [name for name in self._new if name not in self._old], "")
         for name, changes in self._records.items():
             target = self._target_of(name)
+            schema = type_schema_of(self._info.types[name], self._info.classes)
+            if schema.drops_duplicates(self._schemas[name]) and not self._is_migrated(target):
+                yield f"a sequence in {self._title}.{name} becomes a set, and loses its order and duplicates"
             for one in changes:
                 if lost := self._unread(one.removed, target):
                     yield _loss(f"{one.record.name} in {self._title}.{name}", lost, one.added, target)
