@@ -95,14 +95,14 @@ def _files_of(module: Path, source: bytes) -> dict[str, bytes]:
 
 
 async def _files_in_force(client: AsyncClient, version: str | None) -> dict[str, bytes]:
-    """Return the files of the active version, from this machine's archive or else from the replicas."""
+    """Return the files of the active version, from this machine's archive or else from the replicas, or none."""
     if not version:
         return {}
     path = path_of(client.configuration.service)
     if (source := Archive(path).find(version)) is None:
         fetched = await Fetcher(client, secrets.randbits(63)).sources(version)
-        source = next((one for one in fetched if version_of(one) == version), b"")
-    return _files_of(path, source)
+        source = next((one for one in fetched if version_of(one) == version), None)
+    return {} if source is None else _files_of(path, source)
 
 
 def _lines_by_file(module: Path, source: bytes) -> dict[str, list[str]]:

@@ -77,6 +77,9 @@ def test_a_renamed_attribute_is_noticed_on_a_machine_without_the_old_version(sta
     Path("tally.py").write_text(source.replace("n = 0", "m = 0").replace("self.n", "self.m"))
     assert "Tally loses `n`" in quorate("upgrade", str(cluster.directory), "tally", "--dry-run")
 
+    quorate("client", "add", str(cluster.directory), "developer", "--out", "developer")  # it may fetch no files
+    assert "without an annotation cannot be compared" in quorate("upgrade", "developer", "tally", "--dry-run")
+
 
 def test_the_plan_comes_before_each_approval(start_cluster, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

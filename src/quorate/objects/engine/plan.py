@@ -30,6 +30,10 @@ _OLD_RULES: Final = (
     "{state_format}, such as enforced checks and `exclude=True`, make a new version: change the source, if only by a "
     "comment, and run `quorate stage` and `quorate upgrade` with MODULE"
 )
+_NO_SOURCES: Final = (
+    "the files of version {version} are not here, and could not be fetched, so attributes without an annotation cannot "
+    "be compared: run this with an administrator's key, or where that version was staged"
+)
 
 
 class Plan(NamedTuple):
@@ -57,14 +61,17 @@ def plan_upgrade(
     in_force = [name for name, one in before.classes.items() if one.declared and one.declared.version == before.version]
     changes = [f"{name}: class removed" for name in in_force if name not in own]
     warnings, losses, unreadable = unsupported_annotations(infos), misplaced(list(own.values())), list[str]()
+    unannotated = unannotated_attributes(sources)
+    if before.version not in (None, version) and not sources:
+        losses.append(_NO_SOURCES.format(version=before.version))
     for name, info in own.items():
         if name not in in_force:
             changes.append(f"{name}: class added")
         if (history := before.classes.get(name)) is not None:
             comparison = _Comparison(name, info, history, after.classes[name], after.renamed)
             changes += comparison.changes()
-            unannotated = unannotated_attributes(sources, info.name)
-            losses += (*likely_mistakes(history, info), *comparison.losses(unannotated), *comparison.repetitions())
+            losses += likely_mistakes(history, info)
+            losses += (*comparison.losses(unannotated.get(info.name, [])), *comparison.repetitions())
             unreadable += comparison.unreadable()
             if history.declared is not None and after.classes[name].level <= history.level:
                 losses += hidden_by_properties(name, history.declared.fields, info)

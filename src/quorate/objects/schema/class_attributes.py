@@ -6,25 +6,29 @@ Objects store a value for such an attribute once a method assigns it, but the ca
 from __future__ import annotations
 
 import ast
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
 from quorate.objects.determinism.outline import Outline
 
 
-def unannotated_attributes(sources: Mapping[str, bytes], class_name: str) -> list[str]:
-    """Return those of a class and of its bases in *sources*, which are by path. Constants are left out: names in upper
-    case to which no code assigns."""
+def unannotated_attributes(sources: Mapping[str, bytes]) -> dict[str, list[str]]:
+    """Return those of each replicated class in *sources*, with its bases', by the class's name. Constants are left out:
+    names in upper case to which no code assigns."""
     outlines: dict[str, Outline] = {}
     for file, source in sources.items():
         with suppress(SyntaxError, ValueError):  # a file that is never imported
             Outline(file, source, outlines)
     nodes = (node for outline in outlines.values() for node in ast.walk(outline.tree))
     assigned = {node.attr for node in nodes if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)}
-    classes = ((outline, cls) for outline in outlines.values() for cls in outline.replicated())
-    lineage = (base for outline, cls in classes if cls.name == class_name for _, base in outline.lineage(cls))
-    found = ((cls, name) for cls in lineage for name in _assigned_in_body(cls) if not name.endswith("__"))
-    return sorted({_mangled(cls, name) for cls, name in found if not name.isupper() or name in assigned})
+    found: defaultdict[str, set[str]] = defaultdict(set)
+    for outline in outlines.values():
+        for cls in outline.replicated():
+            for _, base in outline.lineage(cls):
+                names = (name for name in _assigned_in_body(base) if not name.endswith("__"))
+                found[cls.name].update(_mangled(base, name) for name in names if not name.isupper() or name in assigned)
+    return {name: sorted(attributes) for name, attributes in found.items()}
 
 
 def _assigned_in_body(cls: ast.ClassDef) -> Iterator[str]:
