@@ -28,6 +28,7 @@ from quorate.cli.common.startup import Startup, transient_errors_as_failures, wa
 from quorate.client.aio import AsyncClient
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
+from quorate.gateways.background import in_background
 from quorate.gateways.passwords import (
     PASSWORD_SECONDS,
     check_exposure,
@@ -37,11 +38,7 @@ from quorate.gateways.passwords import (
 from quorate.local.addresses import LOOPBACK
 from quorate.monitor.service_manager import notify
 from quorate.redis.gateway import User
-from quorate.redis.gateway.serving import (
-    following_settings,
-    in_background,
-    serving,
-)
+from quorate.redis.gateway.serving import following_settings, serving
 from quorate.redis.gateway.users import DEFAULT
 from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import (

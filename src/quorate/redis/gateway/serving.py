@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import AsyncIterator, Coroutine, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager, suppress
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from quorate.client.aio import AsyncClient
 from quorate.client.request_sizes import largest_operation
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
+from quorate.gateways.background import in_background
 from quorate.gateways.passwords import PASSWORD_SECONDS, follow_password, how_to_make
 from quorate.redis.engine.limits import LONGEST_STRING_BY_DEFAULT, limits_for
 from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
@@ -63,17 +64,6 @@ async def following_settings(client: AsyncClient, server: RespServer) -> AsyncIt
         with suppress(TimeoutError):
             await asyncio.wait_for(is_known.wait(), _SETTING_SECONDS)
         yield
-
-
-@contextmanager
-def in_background(*coroutines: Coroutine[Any, Any, None]) -> Iterator[None]:
-    """Run coroutines as tasks until the block ends."""
-    tasks = [asyncio.create_task(coroutine) for coroutine in coroutines]
-    try:
-        yield
-    finally:
-        for task in tasks:
-            task.cancel()
 
 
 def limits_of(configuration: ClusterConfiguration, timeout: float) -> GatewayLimits:
