@@ -82,10 +82,7 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
     Unsupported items are passed to *skip*, which by default raises Unsupported. Raises MalformedData if the file is
     corrupt; a wrong checksum is detected only at the end.
     """
-    head = _head(source.take(9))
-    if head is None:
-        raise MalformedData("this is no RDB file: it does not begin with REDIS or VALKEY and a version")
-    version, is_valkey = int(head[2]), head[1] != _MAGIC
+    version, is_valkey = _read_head(source)
     source.skips_damaged_streams = True
     database, deadline, is_append_only, has_slots = 0, None, False, False
     while (code := source.byte()) != Code.END:
@@ -117,14 +114,25 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
             deadline = None
         except UnknownForm as what:
             raise UnknownForm(str(Skipped(database, name, str(what)))) from None
-    expected = source.checksum
-    if version >= 5 and int.from_bytes(source.take(8), "little") not in (0, expected):  # 0: checksums disabled
-        raise MalformedData("the checksum at the end of the RDB file is wrong: the file is damaged")
+    _check_checksum(source, version)
     if is_append_only or not source.is_at_end():
         rest = "the writes after the snapshot of an append-only file" if is_append_only else "data after the snapshot"
         skip(Skipped(0, None, f"{rest}, so any key may be out of date. {_REMEDY}"))
     if has_slots:
         skip(Skipped(0, None, "the keys of the other nodes of this Redis Cluster. Import each master's file in turn"))
+
+
+def _read_head(source: Source) -> tuple[int, bool]:
+    """Return the file's version, and whether Valkey wrote it."""
+    if (head := _head(source.take(9))) is None:
+        raise MalformedData("this is no RDB file: it does not begin with REDIS or VALKEY and a version")
+    return int(head[2]), head[1] != _MAGIC
+
+
+def _check_checksum(source: Source, version: int) -> None:
+    expected = source.checksum
+    if version >= 5 and int.from_bytes(source.take(8), "little") not in (0, expected):  # 0: checksums disabled
+        raise MalformedData("the checksum at the end of the RDB file is wrong: the file is damaged")
 
 
 def _skip(source: Source, code: int) -> None:
