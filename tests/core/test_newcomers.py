@@ -10,7 +10,9 @@ from quorate.core.vouchers import Target
 from quorate.errors import AuthenticationFailed
 from quorate.lab.sim.plan import MemberChange
 from quorate.messages.codec import decode, decode_envelope
+from quorate.messages.history import NO_CHECKPOINT
 from quorate.messages.protocol import BackupPieces, Chosen, FetchBackup, LogEntries, Reply
+from quorate.messages.report import JoinObstacle
 from support.core.group import Group, configuration_of, key_pair
 from support.core.scene import Scene
 
@@ -33,7 +35,7 @@ class SlowTransfer(Scene):
         return [one for sender, at, one in self.said if (sender, at) == (NEWCOMER, 0) and isinstance(one, kind)]
 
     def fetched_checkpoints(self):
-        return {one.sequence_number for one in self.from_newcomer(FetchBackup) if one.paths}
+        return {one.sequence_number for one in self.from_newcomer(FetchBackup) if one.paths} - {NO_CHECKPOINT}
 
 
 @pytest.mark.parametrize("silent", [None, 0])
@@ -41,7 +43,7 @@ def test_member_2_one_transfer_is_enough_under_load(silent):
     scene = SlowTransfer()
     scene.reaches = lambda sender, receiver, message: sender != silent or not isinstance(message, LogEntries)
     scene.until(lambda: NEWCOMER in scene.honest)
-    scene.core(NEWCOMER).succession.learning.fails_join_checks = lambda: True
+    scene.core(NEWCOMER).succession.learning.join_obstacle = lambda: JoinObstacle.CUT_OFF
     scene.wait(1.5)
 
     [fetched] = scene.fetched_checkpoints()
@@ -50,15 +52,16 @@ def test_member_2_one_transfer_is_enough_under_load(silent):
     assert scene.from_newcomer(Reply) == scene.votes_of(NEWCOMER, 0) == []
     [progress] = report_of(member).change.progress.values()
     assert fetched < progress.sequence_number <= newcomer.last_executed
+    assert list(report_of(member).change.obstacles.values()) == [JoinObstacle.CUT_OFF]
 
-    newcomer.succession.learning.fails_join_checks = bool
+    newcomer.succession.learning.join_obstacle = int
     scene.until(lambda: scene.votes_of(NEWCOMER, 1))
 
 
 def test_member_2_a_newcomer_that_loses_the_log_fetches_another_checkpoint():
     scene = SlowTransfer()
     scene.until(lambda: NEWCOMER in scene.honest and len(scene.core(NEWCOMER).log_sources) > 1)
-    scene.core(NEWCOMER).succession.learning.fails_join_checks = lambda: len(scene.fetched_checkpoints()) < 2
+    scene.core(NEWCOMER).succession.learning.join_obstacle = lambda: int(len(scene.fetched_checkpoints()) < 2)
     scene.reaches = lambda sender, receiver, message: not isinstance(message, LogEntries)
     scene.until(lambda: scene.votes_of(NEWCOMER, 1))
 

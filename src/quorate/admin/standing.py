@@ -21,7 +21,7 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, MalformedMessage, RequestFailed, RequestTimeout
 from quorate.host.own_command import own_name
 from quorate.messages.members import Membership, decode_members
-from quorate.messages.report import NORMAL
+from quorate.messages.report import NORMAL, JoinObstacle
 from quorate.monitor.answers import Answer, NoAnswer
 from quorate.monitor.disks import is_full
 from quorate.monitor.health import assess, may_vote
@@ -32,6 +32,13 @@ GLANCE_SECONDS: Final = 1.0
 SURVEY_SECONDS: Final = 2.0
 """Status timeout before a change is planned. A replica that takes longer counts as down."""
 _Answer = TypeVar("_Answer")
+_OBSTACLES: Final = {
+    JoinObstacle.LACKS_VERSION: "waits for members to send a version of the classes: see its log if that lasts",
+    JoinObstacle.CANNOT_LOAD_VERSION: "cannot load a version of the classes: install the library that its log names",
+    JoinObstacle.READ_ONLY_FOLDER: "cannot replace its cluster.toml: mount its whole folder, writable",
+    JoinObstacle.CUT_OFF: "waits for connections to and from the other replicas: check the firewalls if that lasts",
+    JoinObstacle.LOST_VOTES: "has lost its storage, and never joins: cancel the change, and prepare a new folder",
+}
 
 
 class AcceptedChange(NamedTuple):
@@ -118,6 +125,18 @@ class ClusterStatus:
                 done = f"fetched {size // 10**6:,} MB of checkpoint" if size else "executed up to sequence number"
                 lines.append(f"{member.name} has {done} {number:,}")
         return lines
+
+    @property
+    def newcomer_obstacles(self) -> list[str]:
+        """One line for each newcomer that has told f + 1 replicas why it cannot join."""
+        heard = Counter(one for answer in self._answers if answer.change for one in answer.change.obstacles.items())
+        members = () if (change := self.change) is None else change.membership.replicas
+        return [
+            f"{member.name} {text}"
+            for member in members
+            for obstacle, text in _OBSTACLES.items()
+            if heard[member.public_key, obstacle] > self.report.f
+        ]
 
     @property
     def coming(self) -> list[str]:

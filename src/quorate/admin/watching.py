@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from quorate.admin.monitors import load_requester
-from quorate.admin.standing import GLANCE_SECONDS, AcceptedChange, ClusterStatus, standing_of
+from quorate.admin.standing import GLANCE_SECONDS, ClusterStatus, standing_of
 from quorate.admin.ui import UI
 from quorate.client.aio import AsyncClient
 from quorate.client.changes import is_same_step, named_replicas
@@ -93,7 +93,7 @@ class Watcher:
                     self._options.ui.tell(line)
             is_fixed = standing.change is not None and standing.change.border
             cancelling = "" if is_fixed else f", and `{own_name()} member cancel` cancels the change"
-            await self._wait(_divergence(standing) or _progress(standing.change), cancelling)
+            await self._wait(_divergence(standing) or _progress(standing), cancelling)
         if not any(is_same_step(one, step) for one in client.configuration.memberships()):
             raise RequestFailed("the change was cancelled, and another one was made")
 
@@ -150,10 +150,10 @@ def _divergence(standing: ClusterStatus) -> str | None:
     return None
 
 
-def _progress(change: AcceptedChange | None) -> str | None:
-    if change is None:
+def _progress(standing: ClusterStatus) -> str | None:
+    if (change := standing.change) is None:
         return None
     if change.border:
         return f"the present configuration ends at sequence number {change.border:,}"
     names = [member.name for member in change.membership.replicas if member.public_key in change.unready]
-    return f"waiting for {', '.join(names) or 'the newcomers'} to catch up (a newcomer's log says if it cannot)"
+    return "; ".join([f"waiting for {', '.join(names) or 'the newcomers'} to catch up", *standing.newcomer_obstacles])

@@ -174,21 +174,20 @@ def refuse_lacking(backup: FilePath, versions: Sequence[str]) -> None:
         )
 
 
-def require_sources_on_machine(service: ObjectsService) -> None:
-    """Raise ConfigurationError if a restored state needs a version that is neither in its backup nor on this machine.
-    As for a new member, an empty file marks a version as lost."""
+def needed_sources(service: ObjectsService) -> list[bytes]:
+    """Return the archived files of the versions that a restored state needs. Raises ConfigurationError if one is
+    neither in its backup nor on this machine. As for a new member, an empty file marks a version as lost."""
     if service.versions is None:
-        return
-    archive = service.versions.archive
-    lost = {path.stem for path in archive.paths() if not path.stat().st_size}
-    for version in sorted(service.needed_versions() - lost - set(versions_among(archive.read().values()))):
-        if archive.find(version) is None:
-            path = folder_of(archive.module) / f"{version}.py"
-            raise ConfigurationError(
-                f"older objects need version {version} of {archive.module.name}, which the backup lacks: copy it from "
-                f"a replica's `versions` to {path}. If it is lost, create that file empty; a call that needs it will "
-                "then stop the replicas"
-            )
+        return []
+    archive, needed = service.versions.archive, service.needed_versions()
+    if version := min(archive.lacking(needed), default=None):
+        path = folder_of(archive.module) / f"{version}.py"
+        raise ConfigurationError(
+            f"older objects need version {version} of {archive.module.name}, which the backup lacks: copy it from "
+            f"a replica's `versions` to {path}. If it is lost, create that file empty; a call that needs it will "
+            "then stop the replicas"
+        )
+    return [source for name, source in archive.read().items() if FilePath(name).stem in needed]
 
 
 def upgrade(service: ObjectsService, name: str, context: Context) -> None:

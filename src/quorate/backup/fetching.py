@@ -9,8 +9,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from msgspec import DecodeError, msgpack
-
 from quorate.backup.live import ANSWER_SECONDS, PAUSE_SECONDS
 from quorate.client.aio import AsyncClient
 from quorate.core.quorum import quorums_of
@@ -18,7 +16,7 @@ from quorate.errors import RequestFailed
 from quorate.messages.history import PART_BYTES, path_of_version
 from quorate.messages.protocol import BackupAnswer
 from quorate.messages.tree import Path
-from quorate.objects.code.archive import file_name
+from quorate.objects.code.archive import files_of_version
 
 ATTEMPTS: Final = 3
 """Number of attempts before something counts as lost. A faulty replica may stay silent for ever."""
@@ -81,9 +79,5 @@ class Fetcher:
         """BACKUP-5: return the files of a class version, or none if they cannot be had.
 
         They need f + 1 replicas beside the digest, which does not cover the imports that early releases kept apart."""
-        if (agreed := await self.agreed(partial(self.joined, 0, path_of_version(version)))) is not None:
-            with suppress(DecodeError):
-                return [
-                    one for one in msgpack.decode(agreed[0], type=list[bytes]) if file_name(one).startswith(version)
-                ]
-        return []
+        agreed = await self.agreed(partial(self.joined, 0, path_of_version(version)))
+        return [] if agreed is None else list(files_of_version(version, agreed[0]).values())

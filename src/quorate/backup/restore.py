@@ -256,7 +256,7 @@ class Restorer:
                 classes.upgrade(service, configuration.service, executor.administrator)
             classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             if not self._choices.adopts:
-                classes.require_sources_on_machine(service)
+                self.sources = tuple({*self.sources, *classes.needed_sources(service)})
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
             service.raise_token_floor(max(self._time, executor.agreed_time.now))
         if self._is_private and (forget_clients := hooks_of(service).forget_clients) is not None:

@@ -92,6 +92,7 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     if calls := [*(one.with_remedy(directory) for one in diverged), *_stuck_calls(directory, standing)]:
         report = report._replace(healthy=False, problems=[*calls, *report.problems])
     notes += [f"under way: {line}" for line in standing.coming + standing.newcomer_progress]
+    notes += standing.newcomer_obstacles
     notes += [
         f"replica {one} cannot replace its cluster.toml, as a change needs: mount its whole folder, writable"
         for one in standing.read_only
@@ -274,6 +275,8 @@ def _remarks(replica: Replica, report: Health) -> list[str]:
         remarks.append(f"does not vote: {replica.storage_trouble}; once that is fixed, it continues by itself")
     if replica.service_trouble is not None:
         remarks.append(f"is stopped by its service: {replica.service_trouble}")
+    if replica.lacking_versions:
+        remarks.append(f"waits for the others to send version {', '.join(replica.lacking_versions)} of the classes")
     if replica.transfer is not None:
         remarks.append(_fetching(replica.transfer))
     elif replica.is_catching_up and replica.lag:

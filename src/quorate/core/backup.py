@@ -11,8 +11,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from msgspec import msgpack
-
 from quorate.core import admission, allowance, pieces, state_transfer
 from quorate.core.context import Core
 from quorate.core.ports import Opened
@@ -38,7 +36,7 @@ def on_fetch_backup(core: Core, opened: Opened) -> None:
         case [[tag, part]] if tag == HISTORY:
             give_part(core, message, lambda: stored_history(core, message.sequence_number, part))
         case [[tag, high, low, part]] if tag == SOURCES:
-            give_part(core, message, lambda: stored_sources(core, f"{high:08x}{low:08x}", part))
+            give_part(core, message, lambda: pieces.stored_sources(core, high, low, part))
         case _:
             give_checkpoint(core, message)
 
@@ -104,14 +102,6 @@ def give_part(core: Core, message: FetchBackup, read: Callable[[], bytes | None]
 def stored_history(core: Core, after: int, part: int) -> bytes | None:
     """BACKUP-3: return a part of a stored interval. It is not checked here, as the reader verifies it (BACKUP-4)."""
     return None if core.history is None else core.history.read(after, part)
-
-
-def stored_sources(core: Core, version: str, part: int) -> bytes | None:
-    """BACKUP-5: return a part of the files of a class version."""
-    files = {} if core.hooks.class_sources is None else core.hooks.class_sources()
-    sources = [files[name] for name in sorted(files) if name.startswith(version)]
-    encoded, start = msgpack.encode(sources), (part - 1) * PART_BYTES
-    return encoded[start : start + PART_BYTES] if sources and 0 <= start <= len(encoded) else None
 
 
 def vouching_for(core: Core, target: Target) -> tuple[bytes, ...]:

@@ -29,6 +29,7 @@ from quorate.core.ports import Opened
 from quorate.core.state import Mode
 from quorate.core.vouchers import Target
 from quorate.errors import AuthenticationFailed, MalformedMessage
+from quorate.messages.history import NO_CHECKPOINT
 from quorate.messages.members import ready_request
 from quorate.messages.protocol import (
     BackupAnswer,
@@ -65,6 +66,13 @@ def on_fetch_backup(core: Core, opened: Opened) -> None:
             backup.on_fetch_backup(core, opened)
         return
     asker, number = peer_id_of(core, message.client), message.sequence_number
+    if number == NO_CHECKPOINT:
+        match message.paths:
+            case [[obstacle]]:
+                core.succession.obstacles[message.client] = obstacle
+            case paths if part := pieces.look_up_sources(core, asker, paths):
+                core.reply(BackupPieces(message.client, 0, number, paths, BackupAnswer.GIVEN, core.replica_id), part)
+        return
     held = core.checkpoints.held.get(number or core.log.low_watermark)
     if held is None or not held.has_state or number == core.diverged_at or not allowance.may_answer(core, asker):
         return
@@ -227,7 +235,10 @@ def say_ready(core: Core) -> None:
     if change is None or row is None or change.border or core.diverged_at is not None:
         return
     learning.ready_due = core.now + min(READY_INTERVALS * core.status_interval, READY_LASTS // 3)
-    if core.succession.has_lost_votes or learning.fails_join_checks():
+    if obstacle := learning.join_obstacle():
+        for peer in state_transfer.others(core):
+            core.send(peer, FetchState(NO_CHECKPOINT, ((obstacle,),), core.replica_id))
+    if obstacle or core.succession.has_lost_votes:
         return
     learning.timestamp = max(core.wall, learning.timestamp + 1, row.timestamp + 1)
     request = ready_request(key, learning.timestamp, change.since)

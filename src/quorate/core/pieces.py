@@ -11,11 +11,12 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from quorate.core import guard
+from quorate.core import allowance, guard
 from quorate.core.context import Core
 from quorate.core.parts import SplitNode
 from quorate.core.state import HeldCheckpoint
 from quorate.core.tables import encode_snapshot
+from quorate.messages.history import PART_BYTES, SOURCES
 from quorate.messages.tree import PARTS, ROOT_ENTRY, Path, list_of_parts, may_have_parts, part_of, parted_node_of
 
 PIECES_BYTES_MAX: Final = 1 << 20
@@ -99,6 +100,24 @@ def find(core: Core, asker: int, sequence_number: int, path: Path, root_entry: R
     place = (*path, PARTS) if node is None else path
     piece = known.digests if place[-1] == PARTS else part_of(known.data, place[-1])
     return Piece(place, piece, max(size, len(piece))) if piece else None
+
+
+def look_up_sources(core: Core, asker: int, paths: tuple[Path, ...]) -> tuple[bytes, ...]:
+    """BACKUP-5: return the part of a class version that a peer or a newcomer asks for, within its allowance."""
+    match paths:
+        case [[tag, high, low, part]] if tag == SOURCES and allowance.may_answer(core, asker):
+            data = stored_sources(core, high, low, part)
+            allowance.charge(core, asker, 1, PART_BYTES)  # each request encodes the whole version
+            return () if data is None else (data,)
+    return ()
+
+
+def stored_sources(core: Core, high: int, low: int, part: int) -> bytes | None:
+    """BACKUP-5: return a part of the files of the class version whose id has these halves."""
+    files = {} if core.hooks.class_sources is None else core.hooks.class_sources()
+    sources = [files[name] for name in sorted(files) if name.startswith(f"{high:08x}{low:08x}")]
+    encoded, start = msgspec.msgpack.encode(sources), (part - 1) * PART_BYTES
+    return encoded[start : start + PART_BYTES] if sources and 0 <= start <= len(encoded) else None
 
 
 def known_parts(core: Core, asker: int, sequence_number: int, node: Path) -> SplitNode | None:

@@ -36,6 +36,7 @@ def notice(core: Core) -> None:
         if key not in newcomers:
             core.waiting.forget(key)
             core.succession.progress.pop(key, None)
+            core.succession.obstacles.pop(key, None)
             core.outbox.append(CloseLinks(key))
     core.succession.newcomers = newcomers
 

@@ -142,6 +142,12 @@ class Replica:
         """The format of the replicated state, also if only a tentative batch has raised it."""
         return self._core.tables.state_format
 
+    @property
+    def is_new_or_recovering(self) -> bool:
+        """Whether this replica is being added, or is on its way back after losing its votes."""
+        core = self._core
+        return core.mode is Mode.LEARNING or (core.succession.has_lost_votes and core.mode is not Mode.LOST_VOTES)
+
     def parked_requests(self) -> list[bytes]:
         """Digests of the requests that deferred PRE-PREPAREs may be waiting for (SEP-2)."""
         proposals = (self._core.log.slots[number].parked for number in self._core.parked)

@@ -102,7 +102,8 @@ def report_of_change(core: Core) -> ChangeReport | None:
         return None
     unready = [row.key.hex() for row in change.newcomers if not row.time]
     progress = {key.hex(): one for key, one in core.succession.progress.items()}
-    return ChangeReport(change.since, change.membership.hex(), unready, change.border, progress)
+    obstacles = {key.hex(): one for key, one in core.succession.obstacles.items() if key.hex() in unready}
+    return ChangeReport(change.since, change.membership.hex(), unready, change.border, progress, obstacles)
 
 
 def signed_checkpoints(core: Core) -> dict[int, dict[int, str]]:

@@ -185,8 +185,8 @@ class Learning:
         self.ready_due = 0
         self.timestamp = 0
         """The timestamp of its last ready request."""
-        self.fails_join_checks: Callable[[], bool] = bool
-        """Whether a local problem would prevent execution, although the state is here."""
+        self.join_obstacle: Callable[[], int] = int
+        """Returns the local problem that would prevent execution although the state is here, or 0."""
 
 
 class Succession:
@@ -201,6 +201,8 @@ class Succession:
         self.newcomers: tuple[bytes, ...] = ()
         self.progress: dict[bytes, NewcomerProgress] = {}
         """The progress that each newcomer last reported, by its key."""
+        self.obstacles: dict[bytes, int] = {}
+        """The `JoinObstacle` that each newcomer last reported, by its key."""
         self.learning = Learning()
         self.signed: dict[int, tuple[NewConfiguration, bytes]] = {}
         """The newest NEW-CONFIGURATION of each replica."""

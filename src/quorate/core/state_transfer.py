@@ -33,6 +33,7 @@ from quorate.core.transfer import Node, Transfer
 from quorate.core.vouchers import Target
 from quorate.errors import MalformedMessage
 from quorate.messages.digests import checkpoint_digest
+from quorate.messages.history import NO_CHECKPOINT
 from quorate.messages.protocol import FetchState, StatePieces
 from quorate.messages.records import CheckpointRecord, Forget, StableRecord
 from quorate.messages.tree import (
@@ -234,6 +235,10 @@ def on_fetch_state(core: Core, opened: Opened) -> None:
     been discarded, keep the next ones longer."""
     message = opened.message
     assert isinstance(message, FetchState)
+    if message.sequence_number == NO_CHECKPOINT:
+        if part := pieces.look_up_sources(core, message.replica, message.paths):
+            core.send(message.replica, StatePieces(NO_CHECKPOINT, message.paths, core.replica_id), part)
+        return
     held = core.checkpoints.held.get(message.sequence_number)
     if held is None and message.sequence_number < core.log.low_watermark:
         core.checkpoints.linger_until = core.now + PIN_INTERVALS * core.status_interval

@@ -17,6 +17,9 @@ SOURCES: Final = 2**32 - 4
 """FETCH-BACKUP with the path (*path_of_version, part) asks for the encoded list of a class version's files. Its parts
 are numbered from 1."""
 PART_BYTES: Final = 1 << 20
+NO_CHECKPOINT: Final = 2**62
+"""The sequence number of a FETCH for a part of a class version, and of its answer. A newcomer also reports a
+`JoinObstacle` with it, as a path of one element. Releases before 0.7 ignore it, like any checkpoint that they lack."""
 
 
 def path_of_version(version: str) -> tuple[int, int, int]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from enum import IntEnum
 from typing import Annotated, Final
 
 import msgspec
@@ -47,6 +48,16 @@ class NewcomerProgress(Struct, frozen=True):
     """Bytes of that checkpoint received so far, or 0 if it follows the log."""
 
 
+class JoinObstacle(IntEnum):
+    """Why a replica that is being added does not join, although it has the state."""
+
+    LACKS_VERSION = 1
+    CANNOT_LOAD_VERSION = 2
+    READ_ONLY_FOLDER = 3
+    CUT_OFF = 4
+    LOST_VOTES = 5
+
+
 class ChangeReport(Struct, frozen=True):
     """A change of members or settings that is under way."""
 
@@ -58,6 +69,8 @@ class ChangeReport(Struct, frozen=True):
     border: Natural
     progress: dict[str, NewcomerProgress] = {}
     """The progress of each newcomer, by its public key."""
+    obstacles: dict[str, Natural] = {}
+    """The last `JoinObstacle` of each newcomer that is not ready, by its public key."""
 
 
 class Refused(Struct, frozen=True):
@@ -185,6 +198,8 @@ class Report(Struct, frozen=True, kw_only=True):
     damaged_files: list[str] = []
     class_versions: list[str] = []
     class_version: str | None = None
+    lacking_versions: list[str] = []
+    """Some of the class versions that the replica is fetching."""
     suspended_timers: list[str] = []
     """Some of the methods whose timers wait for another version of the classes."""
     suspended_calls: list[str] = []

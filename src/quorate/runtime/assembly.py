@@ -201,7 +201,7 @@ class Assembly:
     def retire(self) -> None:
         """Break reference cycles when the configuration ends. The garbage collector cannot see through native code."""
         self.telemetry.standing = dict
-        self.replica.core.succession.learning.fails_join_checks = bool
+        self.replica.core.succession.learning.join_obstacle = int
 
     def hear_of(self, chain: tuple[bytes, ...]) -> None:
         """Verify a peer's configuration chain, and move to its latest configuration if that is newer."""
@@ -214,7 +214,7 @@ class Assembly:
         """Install the readiness check that a newcomer must pass before it joins."""
         reachability = Reachability(self.folder, self._next_replicas, self.roster, clock.now)
         join_checks = JoinChecks(self.folder, self.found.service, reachability, self.telemetry, clock.now)
-        self.replica.core.succession.learning.fails_join_checks = join_checks.check
+        self.replica.core.succession.learning.join_obstacle = lambda: join_checks.obstacle(self.has_lost_votes)
         return reachability
 
     def could_vote(self) -> bool:

@@ -52,6 +52,7 @@ from quorate.runtime.moving import keep_trying, keeps_service, probe_unconnected
 from quorate.runtime.ports import SystemClock
 from quorate.runtime.schedule import Schedule, may_be_spared
 from quorate.runtime.stopping import Stopping
+from quorate.runtime.version_fetcher import VersionFetcher
 
 _RECOVERS: Final = "it takes part again once the others have executed its request, and a window of others after that"
 _STAYS_SILENT: Final = (
@@ -67,7 +68,6 @@ _LOOK_SECONDS: Final = 0.5
 """Interval between checks for a scheduled recovery."""
 _ALONE_SECONDS: Final = 2.0
 """Interval between checks of whether this is the only replica whose log replay gave different results."""
-_RETRY_SECONDS: Final = 2.0
 _STATUS_INTERVALS: Final = 30
 """Status intervals without a STATUS after which a peer is presumed down. An idle peer sends three in that time."""
 _FILES: Final = 65_536
@@ -241,7 +241,10 @@ def _chores(assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings) -
     yield assembly.health.watch()
     if isinstance(service := unwrapped(assembly.found.service), ObjectsService):
         service.load_version()  # now, so that the first report is right
-        yield _retry_version(assembly, service)
+        if service.versions is not None:
+            fetcher = VersionFetcher(service, service.versions.archive, assembly.replica, assembly.telemetry)
+            assembly.node.take_sources, assembly.inspector.lacking_versions = fetcher.take, lambda: fetcher.lacking
+            yield fetcher.run(assembly.node)
     yield _log_missing_peers(assembly)
     yield _look_up_members(assembly.folder.configuration)
     yield assembly.space_watch.run(assembly.node)
@@ -250,18 +253,6 @@ def _chores(assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings) -
     if assembly.results is not None:
         yield assembly.results.keep_on_disk()
         yield _recover_if_alone(assembly, assembly.results.replay, end, fittings)
-
-
-async def _retry_version(assembly: Assembly, service: ObjectsService) -> None:
-    """Keep trying to load a missing version of the replicated classes, so that it is found once the operator supplies
-    it, even if no client calls."""
-    while True:
-        await asyncio.sleep(_RETRY_SECONDS)
-        if service.version_trouble is not None:
-            assembly.telemetry.say_now_and_then(
-                logging.WARNING, "classes-missing", (), {"why": service.version_trouble}
-            )
-            service.load_version()
 
 
 async def _log_missing_peers(assembly: Assembly) -> None:

@@ -6,13 +6,14 @@ The next configuration may need its votes, so it does not say that it is ready w
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Final
 
 from quorate.contract.hooks import unwrapped
 from quorate.core.ports import Service
 from quorate.errors import NotReady
 from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder
+from quorate.messages.report import JoinObstacle
 from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.reachability import Reachability
@@ -41,38 +42,41 @@ class JoinChecks:
         self._now = now
         self._cut_off_since: int | None = None
 
-    def check(self) -> bool:
-        """Whether a local problem keeps this replica from joining. The first one found is logged."""
+    def obstacle(self, has_lost_votes: bool) -> int:
+        """Return the first `JoinObstacle` that keeps this replica from joining, or 0."""
         path, say = self._folder.path, self._telemetry.say_now_and_then
-        if (lacking := next(_lacking_versions(unwrapped(self._service)), None)) is not None:
-            remedy = f"copy a member's `versions` into {path}, and install its libraries; until then it does not join"
-            say(logging.WARNING, "classes-missing", (), lacking | {"remedy": remedy})
-        elif not may_save_configuration(path):
+        if has_lost_votes:
+            return JoinObstacle.LOST_VOTES
+        try:
+            if not _has_versions(unwrapped(self._service)):
+                return JoinObstacle.LACKS_VERSION
+        except (NotReady, OSError) as error:
+            say(logging.WARNING, "classes-missing", (), {"why": f"{error}; until then this replica does not join"})
+            return JoinObstacle.CANNOT_LOAD_VERSION
+        if not may_save_configuration(path):
             why = f"{path / CLUSTER_FILE} cannot be replaced; until then this replica does not join"
             say(logging.WARNING, "configuration-waits", (), {"why": why})
-        elif missing := self._reachability.missing_links():
+            return JoinObstacle.READ_ONLY_FOLDER
+        if missing := self._reachability.missing_links():
             self._cut_off_since = self._cut_off_since or self._now()
             if self._now() >= self._cut_off_since + QUIET_US:
                 say(logging.WARNING, "newcomer-cut-off", (), {"no_connection": ", ".join(missing)})
-        else:
-            self._cut_off_since = None
-            return False
-        return True
+            return JoinObstacle.CUT_OFF
+        self._cut_off_since = None
+        return 0
 
 
-def _lacking_versions(service: Service) -> Iterator[dict[str, str]]:
-    """Yield log fields for each class version that the state needs but this machine cannot load. State transfer does
-    not copy code, and all members that lack a version would stop at the same call.
+def _has_versions(service: Service) -> bool:
+    """Whether all class versions that the state needs are here: members that lack one would stop at the same call.
+    Raises NotReady if one cannot be loaded.
 
-    An empty file marks an earlier version as lost everywhere, and is accepted. Otherwise no member could ever be
-    replaced.
+    An earlier version that is marked as lost is accepted. Otherwise no member could ever be replaced.
     """
     if not isinstance(service, ObjectsService) or service.versions is None:
-        return
-    for version in sorted(service.needed_versions()):
-        kept = (path for path in service.versions.archive.paths() if path.stem == version)
-        try:
-            if version == service.version_in_force or all(path.stat().st_size for path in kept):
-                service.try_version(version)
-        except (NotReady, OSError) as error:
-            yield {"version": version, "why": str(error)}
+        return True
+    archive, needed = service.versions.archive, service.needed_versions()
+    if archive.lacking(needed):
+        return False
+    for version in sorted(needed - (archive.lost() - {service.version_in_force})):
+        service.try_version(version)
+    return True

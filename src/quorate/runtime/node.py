@@ -11,8 +11,9 @@ from typing import Final, Protocol
 
 from quorate.core.effects import Effect
 from quorate.core.ports import Opened
+from quorate.messages.history import NO_CHECKPOINT
 from quorate.messages.proofs import ForProofs
-from quorate.messages.protocol import FetchBackup, FetchLog, Inspect, Status, StepDown
+from quorate.messages.protocol import FetchBackup, FetchLog, Inspect, StatePieces, Status, StepDown
 from quorate.messages.reasons import Code, Reason
 from quorate.messages.report import Heard
 from quorate.net.alarm import Alarm
@@ -77,6 +78,7 @@ class Node:
 
     proofs: ProofHandler | None = None
     answer_step_down: Callable[[Link, StepDown], None] | None = None
+    take_sources: Callable[[StatePieces, tuple[bytes, ...]], None] | None = None
     when_settled: Callable[[], None] | None = None
     """Called after `settle`, before anything that it has produced is sent."""
 
@@ -304,6 +306,10 @@ class Node:
             return
         if isinstance(opened.message, ForProofs) and self.proofs is not None:
             self.proofs.take(link, opened.message, now)
+            return
+        if isinstance(opened.message, StatePieces) and opened.message.sequence_number == NO_CHECKPOINT:
+            if self.take_sources is not None:
+                self.take_sources(opened.message, opened.envelope.attachments)
             return
         if needs_route:
             self._roster.learn_route(link, opened.message)

@@ -328,6 +328,7 @@ def test_a_version_that_only_the_batches_name(operator: Operator, tmp_path: Path
     operator.run("cp -a bank.versions desk/")
     printed = operator.run(f"{restore} new")
     assert ("WARNING" in printed, "complete" in printed) == (False, True)
+    assert (tmp_path / f"desk/new/replica-0/versions/{version_of(WITH_A_FEE.encode())}.py").read_text() == WITH_A_FEE
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ import pytest
 
 from quorate.local.addresses import free_ports
 from support.clusters import eventually
-from support.members import with_yes
+from support.members import TALLY, with_yes
 
 pytestmark = pytest.mark.processes
 
@@ -265,6 +265,50 @@ def test_a_cluster_that_has_lost_its_disks_recovers_from_its_increments(members)
     assert members.run("oslo", "quorate invoke admin --timeout 60 -- INCR orders").strip() == "3"
     members.run("oslo", "quorate backup admin backups --incremental", code=8)
     members.run("oslo", "quorate backup admin backups --incremental && quorate verify backups --keys admin")
+
+
+@pytest.mark.timeout(600)
+def test_after_a_migration_all_restore_a_backup_and_one_rebuilds_its_dead_disk(members):
+    def install(source):
+        for name in NAMES:
+            members.run(name, f"printf %s {shlex.quote(source)} > tally.py && rm -rf __pycache__")
+
+    def increment(name):
+        return int(members.run("oslo", f"quorate objects call admin Tally {name} increment --timeout 100"))
+
+    def wait_until_healthy():
+        members.run("oslo", "until quorate status admin >/dev/null; do sleep 1; done")
+
+    def approve(command):
+        wait_until_healthy()  # a change needs all links
+        for name, code in (("bern", 5), ("lima", 5), ("riga", 0)):
+            members.run(name, f"quorate {command} --timeout 60", code)
+
+    install(TALLY)
+    members.run("lima", "cp tally.py ../public")  # where `found` runs
+    members.follow("Founding", options="--service tally --tls --set checkpoint_interval=16")
+    assert (increment("a"), increment("untouched")) == (1, 1)
+    install(TALLY.replace("count", "total") + "\n    def upgrade(self, old): self.total = 100 * old['count']\n")
+    for name in NAMES:
+        members.run(name, "quorate stage tally")
+    approve("upgrade admin tally --yes")
+    assert increment("a") == 101
+    members.run("oslo", "quorate backup admin old.backup && install -m 644 old.backup ../public")
+    assert increment("a") == 102
+
+    members.kill()
+    members.run("oslo", "rm -r replica && cp -a spare replica && cp admin/cluster.toml replica")
+    members.follow("Restoring a backup")
+    assert increment("a") == 102
+    approve("settings admin clock_skew_ms=7000")
+
+    members.replicas["bern", "replica"].kill()
+    members.replicas["bern", "replica"].wait()
+    members.run("bern", "rm -r replica tally.versions")
+    members.follow("A disk died")
+    wait_until_healthy()
+    members.replicas["lima", "replica"].kill()  # now a quorum needs bern, and the call needs the first version
+    assert increment("untouched") == 101
 
 
 def go_back_to_the_early_backup(members):

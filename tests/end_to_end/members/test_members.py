@@ -487,15 +487,16 @@ def test_a_client_that_has_only_asked_for_the_status_needs_no_retransmission(sta
     assert asyncio.run(look_then_write()) == b":1\r\n"
 
 
-@pytest.mark.parametrize("lack", long_except(["file", "import", "file for good"], ["import"]))
-def test_a_newcomer_that_lacks_the_version_of_a_migration_is_not_let_in(
-    start_cluster, helpers, tmp_path, monkeypatch, lack
+@pytest.mark.parametrize("is_lost", long_except([False, True], [False]))
+def test_a_newcomer_fetches_the_versions_of_a_migration_and_joins_once_it_can_load_them(
+    start_cluster, helpers, tmp_path, monkeypatch, is_lost
 ):
-    """All such newcomers would stop at the same call."""
+    """All newcomers without them would stop at the same call."""
     module, elsewhere = tmp_path / "tally.py", tmp_path / "elsewhere"
     module.write_text(TALLY)
     monkeypatch.chdir(tmp_path)
     directory = start_cluster("--service", "tally", with_redis=False).wait_until_up().directory
+    done("objects", "call", directory, "Tally", "a", "increment", "--timeout", 60)
     migration = "\n    def upgrade(self, old: dict) -> None:\n        self.total = old['count']\n"
     (tmp_path / "library").touch()  # it stands for one that only the migration needs
     for rest in (migration + "\nopen('library').close()\n", ""):
@@ -505,22 +506,23 @@ def test_a_newcomer_that_lacks_the_version_of_a_migration_is_not_let_in(
     elsewhere.mkdir()
     shutil.copy(module, elsewhere)
     monkeypatch.chdir(elsewhere)
-    if lack == "import":
-        shutil.copytree(tmp_path / "tally.versions", "tally.versions")
     file = outsider(directory, elsewhere / "oslo")
     helpers.quorate_in_background("replica", "oslo")
-    said = done("member", "replace", directory, 0, file, "--wait", 6, "--timeout", 60, code=1)
+    said = done("member", "replace", directory, 0, file, "--wait", 0.01, "--timeout", 60, code=1)
     assert "repeat the command to continue waiting" in said
+    eventually(lambda: "oslo cannot load a version" in run_quorate("status", directory).stdout, "the cause", 60)
+    fetched = sorted((elsewhere / "oslo" / "versions").glob("*.py"))
+    assert [path.name for path in fetched] == sorted(path.name for path in tmp_path.glob("tally.versions/*.py"))
     with monkeypatch.context() as meanwhile:  # it could not know of a version that comes after its checkpoint
         meanwhile.chdir(tmp_path)
         module.write_text(module.read_text() + "LATER = 1\n")
         done("stage", "tally")
         assert "new replicas are about to join" in done("upgrade", directory, "tally", code=1)
-    (elsewhere / "library").touch()
-    (elsewhere / "tally.versions").mkdir(exist_ok=True)
-    for kept in (tmp_path / "tally.versions").glob("*.py"):
-        if not (copy := elsewhere / "tally.versions" / kept.name).exists():
-            copy.write_bytes(b"" if lack == "file for good" else kept.read_bytes())
+    if is_lost:
+        name = next(path.name for path in fetched if "library" in path.read_text())
+        (elsewhere / "tally.versions" / name).touch()
+    else:
+        (elsewhere / "library").touch()
     assert "done: configuration 1" in done("member", "replace", directory, 0, file)
 
 

@@ -12,7 +12,7 @@ from quorate.core.log import MessageLog
 
 _LEFT_OUT: Final = frozenset(
     {
-        *("attempts", "auth", "configuration", "entropy", "fails_join_checks", "outbox", "rules"),
+        *("attempts", "auth", "configuration", "entropy", "join_obstacle", "outbox", "rules"),
         *("hooks", "meter", "service", "settings", "tracing"),  # environment, not state
         "replay",  # on its disk
         "decoded",  # follows from the frames of its batch

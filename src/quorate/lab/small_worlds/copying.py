@@ -30,7 +30,7 @@ _Treatment = Callable[[Any], Any]
 _ATOMS: Final = (int, bytes, str, bool, type(None), frozenset)
 _UNSTATED: Final = frozenset(
     {"outbox", "now", "wall", "incidents", "auth", "settings", "quorums", "tracing", "replica_count", "changes"}
-    | {"configuration", "fails_join_checks", "refused_senders"}
+    | {"configuration", "join_obstacle", "refused_senders"}
 )
 """Attributes excluded from the state: the outbox, the time, statistics and constants."""
 

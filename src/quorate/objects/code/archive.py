@@ -14,6 +14,8 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
+from msgspec import DecodeError, msgpack
+
 from quorate.host.folder_sync import make_folder
 from quorate.host.writing import replace_file
 from quorate.objects.code.sources import is_whole, join, split, whole_source
@@ -42,6 +44,15 @@ def file_name(source: bytes) -> str:
     if source.endswith(IMPORTS_END):
         return f"{version_of(split(source.removesuffix(IMPORTS_END))[0])}{IMPORTS}"
     return f"{version_of(source)}.py"
+
+
+def files_of_version(version: str, encoded: bytes) -> dict[str, bytes]:
+    """Decode what a replica has sent for a version, by file name. It is empty unless the source has that digest."""
+    try:
+        files = {file_name(source): source for source in msgpack.decode(encoded, type=list[bytes])}
+    except DecodeError:
+        return {}
+    return {name: files[name] for name in files if name.startswith(version)} if f"{version}.py" in files else {}
 
 
 def folder_of(module: Path) -> Path:
@@ -104,6 +115,15 @@ class Archive:
         for folder in self.folders:
             files = read_sources(folder) | files
         return files
+
+    def lacking(self, versions: Iterable[str]) -> set[str]:
+        """Return those of *versions* that are neither here nor `lost`."""
+        files = self.read()
+        return {one for one in versions if f"{one}.py" not in files and self.find(one) is None} - self.lost()
+
+    def lost(self) -> set[str]:
+        """Return the versions that the operator has marked as lost everywhere, by an empty file."""
+        return {path.stem for path in self.paths() if not path.stat().st_size}
 
     def find(self, version: str) -> bytes | None:
         """Return a version's source from the archive or the module's files. Older releases hashed the files with their

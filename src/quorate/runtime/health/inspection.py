@@ -96,6 +96,7 @@ class Inspector:
         self._connections: Mapping[str, int] = {}
         self._dialers: Mapping[int, Dialer] = {}
         self.damaged_files: Callable[[], list[str]] = list
+        self.lacking_versions: Callable[[], set[str]] = set
         self.duplicates: Callable[[], list[int]] = list
         self._settings = settings_of(parts.folder.configuration)
 
@@ -197,6 +198,7 @@ class Inspector:
             told,
             class_versions=_versions_of(service),
             class_version=_version_in_force(service, self._parts.replica),
+            lacking_versions=sorted(self.lacking_versions())[:_NAMES_MAX],
             suspended_timers=service.suspended_timers()[:_NAMES_MAX],
         )
 
