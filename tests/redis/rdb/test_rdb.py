@@ -128,6 +128,23 @@ def test_the_checksum_is_that_of_redis() -> None:
     assert checksum(data) == checksum(data[999:], checksum(data[:999]))
 
 
+@pytest.mark.parametrize("size", [8191, 8192, 8193, 16_383, 16_384, 300_001])
+def test_the_checksum_of_long_input_is_the_bytewise_one(size: int) -> None:
+    data, bytewise = random.Random(size).randbytes(size), 2**63 + 1
+    for start in range(0, size, 1000):
+        bytewise = checksum(data[start : start + 1000], bytewise)
+    assert checksum(data, 2**63 + 1) == bytewise
+
+
+def test_strings_of_all_length_encodings_are_read_across_blocks() -> None:
+    choose, sizes = random.Random(1).choice, (0, 1, 63, 64, 16_383, 16_384)
+    keys = [
+        Key(number // 500, b"n" * choose(sizes[:4]), b"%c" % (number % 256) * choose(sizes), choose([None] * 5 + [7]))
+        for number in range(1000)
+    ]
+    assert list(read_snapshot(Source(more=BytesIO(file_with(keys)).read))) == keys
+
+
 @pytest.mark.parametrize("size", [0, 63, 64, 124, 125, 126, 4095, 4096, 16_377, 16_378, 16_379, 2_097_140, 2_097_150])
 def test_strings_of_all_sizes_fit_into_listpacks(size: int) -> None:
     elements: list[bytes | int] = [b"x" * size, 5, -(2**63), b"end"]

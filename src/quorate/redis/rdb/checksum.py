@@ -1,18 +1,23 @@
-"""CRC-64 with the Jones polynomial: the checksum of RDB files and DUMP payloads.
+"""CRC-64 with the Jones polynomial P: the checksum of RDB files and DUMP payloads.
 
-A bytewise loop takes 0.1 microseconds per byte in Python. Long input is therefore split into equal lanes, which advance
-in parallel: each of the eight CRC bytes is held in a string with one byte per lane, so lookups and XORs work on whole
-strings. The lanes' CRCs are combined at the end. This is six times as fast.
+A bytewise loop takes 0.1 microseconds per byte in Python. So long input is first divided by P(x^k), a multiple of P if
+k is a power of two. That takes only XORs of whole chunks of k bits, and the remainder has the same CRC. This is about
+twenty times as fast.
 """
 
 from __future__ import annotations
 
-from functools import lru_cache
+from functools import reduce
+from operator import itemgetter, xor
 from typing import Final
 
 _POLYNOMIAL: Final = 0x95AC9329AC4BC9B5
-_LANES: Final = 1024
-_SHORTEST_LANE: Final = 16
+_DEGREE: Final = 64
+_CHUNKS: Final = 256
+"""Minimum number of chunks in one division. It leaves `_DEGREE` of them."""
+_SHORTEST_CHUNK: Final = 32
+_taps: Final = itemgetter(*(-1 - bit for bit in range(_DEGREE) if _POLYNOMIAL >> bit & 1))
+"""Returns the earlier chunks of the quotient that the terms of P add to the next chunk."""
 
 
 def _after_byte(checksum: int) -> int:
@@ -23,59 +28,25 @@ def _after_byte(checksum: int) -> int:
 
 
 _TABLE: Final = [_after_byte(byte) for byte in range(256)]
-_PLANES: Final = [bytes(entry >> shift & 255 for entry in _TABLE) for shift in range(0, 64, 8)]
-"""`_TABLE` split into eight translation tables, one per byte of its entries."""
 
 
 def checksum(data: bytes, before: int = 0) -> int:
     """Return the CRC of *data*, continuing from the CRC *before*."""
-    length = len(data) // _LANES
-    if length < _SHORTEST_LANE:
-        return _one_by_one(data, before)
-    whole = length * _LANES
-    parts = [0] * 8
-    for place in range(length):
-        next_bytes = int.from_bytes(data[place:whole:length], "little")
-        index = (parts[0] ^ next_bytes).to_bytes(_LANES, "little")
-        looked_up = [int.from_bytes(index.translate(plane), "little") for plane in _PLANES]
-        parts = [one ^ other for one, other in zip(looked_up, [*parts[1:], 0], strict=True)]
-    lanes = zip(*(part.to_bytes(_LANES, "little") for part in parts), strict=True)
-    tables = _tables_to_pass(length)
-    for lane in lanes:
-        passed = 0
-        for table, byte in zip(tables, before.to_bytes(8, "little"), strict=True):
-            passed ^= table[byte]
-        before = passed ^ int.from_bytes(bytes(lane), "little")
-    return _one_by_one(data[whole:], before)
-
-
-def _one_by_one(data: bytes, before: int) -> int:
+    while len(data) >= _CHUNKS * _SHORTEST_CHUNK:
+        data, before = _remainder(data, before, 1 << (len(data) // _CHUNKS).bit_length() - 1), 0
     for byte in data:
         before = _TABLE[(before ^ byte) & 255] ^ (before >> 8)
     return before
 
 
-@lru_cache(16)
-def _tables_to_pass(length: int) -> list[list[int]]:
-    """Return eight tables, one per CRC byte, that advance a CRC over *length* zero bytes.
-
-    The CRC is linear, so the result is the XOR of the eight lookups.
-    """
-    step = [_after_byte(1 << bit) for bit in range(64)]
-    passed = [1 << bit for bit in range(64)]
-    while length:
-        if length & 1:
-            passed = [_combined(step, bits) for bits in passed]
-        step = [_combined(step, bits) for bits in step]
-        length >>= 1
-    return [[_combined(passed[first : first + 8], byte) for byte in range(256)] for first in range(0, 64, 8)]
-
-
-def _combined(columns: list[int], bits: int) -> int:
-    """Return the XOR of the columns that *bits* selects: a matrix-vector product over GF(2)."""
-    result = 0
-    for column in columns:
-        if bits & 1:
-            result ^= column
-        bits >>= 1
-    return result
+def _remainder(data: bytes, before: int, size: int) -> bytes:
+    """Divide *data* in chunks of *size* bytes. An incomplete last chunk stays as it is."""
+    count, quotient, remainder = len(data) // size, [0] * _DEGREE, []
+    for index in range(count):
+        chunk = int.from_bytes(data[index * size : (index + 1) * size], "little")
+        chunk = reduce(xor, filter(None, _taps(quotient)), chunk if index else chunk ^ before)
+        if index >= count - _DEGREE:
+            remainder.append(chunk.to_bytes(size, "little"))
+            chunk = 0
+        quotient = [*quotient[1:], chunk]
+    return b"".join([*remainder, data[count * size :]])

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from quorate.redis.rdb.checksum import checksum
 from quorate.redis.rdb.foreign import pass_module_data
-from quorate.redis.rdb.objects import form_of, read_value, write_value
+from quorate.redis.rdb.objects import STRING, form_of, read_value, write_value
 from quorate.redis.rdb.payload import LIBRARY, VERSION
 from quorate.redis.rdb.source import MalformedData, Source, UnknownForm, Unsupported
 from quorate.redis.rdb.values import Value
@@ -109,6 +109,7 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
                     name = source.string()
                     yield Key(database, name, read_value(source, code, is_valkey), deadline)
                     deadline = None
+                    yield from (Key(database, key, text) for key, text in source.short_strings(STRING))
         except Unsupported as what:
             skip(Skipped(database, name, str(what), deadline))
             deadline = None
@@ -116,8 +117,7 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
             raise UnknownForm(str(Skipped(database, name, str(what)))) from None
     _check_checksum(source, version)
     if is_append_only or not source.is_at_end():
-        rest = "the writes after the snapshot of an append-only file" if is_append_only else "data after the snapshot"
-        skip(Skipped(0, None, f"{rest}, so any key may be out of date. {_REMEDY}"))
+        skip(_rest_of_file(is_append_only))
     if has_slots:
         skip(Skipped(0, None, "the keys of the other nodes of this Redis Cluster. Import each master's file in turn"))
 
@@ -133,6 +133,11 @@ def _check_checksum(source: Source, version: int) -> None:
     expected = source.checksum
     if version >= 5 and int.from_bytes(source.take(8), "little") not in (0, expected):  # 0: checksums disabled
         raise MalformedData("the checksum at the end of the RDB file is wrong: the file is damaged")
+
+
+def _rest_of_file(is_append_only: bool) -> Skipped:
+    rest = "the writes after the snapshot of an append-only file" if is_append_only else "data after the snapshot"
+    return Skipped(0, None, f"{rest}, so any key may be out of date. {_REMEDY}")
 
 
 def _skip(source: Source, code: int) -> None:
@@ -172,6 +177,9 @@ class SnapshotWriter:
             self._add(bytes([Code.DATABASE]) + write_length(item.database))
         if item.deadline is not None:
             self._add(bytes([Code.MILLISECONDS]) + item.deadline.to_bytes(8, "little", signed=True))
+        if type(item.value) is bytes:
+            self._add(b"%c%b%b" % (STRING, write_string(item.name), write_string(item.value)))
+            return
         self._add(bytes([form_of(item.value)]) + write_string(item.name))
         for part in write_value(item.value):
             self._add(part)

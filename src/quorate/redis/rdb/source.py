@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from struct import Struct
 from typing import Final
 
@@ -21,6 +21,7 @@ _number_of_64_bits = Struct(">Q").unpack
 _SIZES: Final = {0: 1, 1: 2, 2: 4}
 """The size of an integer-encoded string, by encoding."""
 _COMPRESSED: Final = 3
+_SHORT_RECORD: Final = 4 + (1 << 6) + (1 << 14)
 
 
 Element = int | bytes
@@ -160,6 +161,19 @@ class Source:
         data, size = self.take(self._granted(compressed)), self._granted(size)
         self._spend(compressed // 2 + size // _UNPACKED_A_STEP)
         return decompress(data, size)
+
+    def short_strings(self, form: int) -> Iterator[tuple[bytes, bytes]]:
+        """Read records of the byte *form*, a name below 64 bytes and a raw string below 16 KiB, as far as the buffer
+        surely holds them. Most keys of a file are like that. It charges no steps."""
+        block, place, last = self._block, self._place, len(self._block) - _SHORT_RECORD
+        while place < last and block[place] == form and (size := block[place + 1]) < 0x40:
+            name, place = block[place + 2 : place + 2 + size], place + 2 + size
+            if (size := block[place]) >= 0x80:
+                return
+            if size >= 0x40:
+                size, place = (size & 63) << 8 | block[place + 1], place + 1
+            self._place = place = place + 1 + size
+            yield name, block[place - size : place]
 
     def unpacked(self, read: Callable[[bytes, int], list[Element]]) -> list[Element]:
         """Read a string, and decode its packed elements with `read(data, max_count)`."""
