@@ -28,15 +28,22 @@ from quorate.client.aio import CONNECT_SECONDS
 from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.host.writing import put_in_place, refuse_existing
+from quorate.redis.engine import RedisService
 from quorate.redis.migration.comparing import Comparison, compare_all
-from quorate.redis.migration.endpoint import ClusterEndpoint, Endpoint, MovingFailed, sizes, why_partial
+from quorate.redis.migration.endpoint import (
+    CheckpointEndpoint,
+    ClusterEndpoint,
+    Endpoint,
+    MovingFailed,
+    sizes,
+    why_partial,
+)
 from quorate.redis.migration.fetching import CannotKeep, ignore, libraries_of
 from quorate.redis.migration.file import write_file
 from quorate.redis.migration.omissions import Omissions
 from quorate.redis.migration.reading import Reading, read_all
 from quorate.redis.migration.server import SCHEMES, ServerEndpoint, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
-from quorate.services.loading import load_service
 from quorate.text.wording import counted, printable
 
 _REDIS: Final = "redis"
@@ -298,8 +305,9 @@ async def _cluster_in(directory: Path) -> AsyncIterator[Endpoint]:
 @asynccontextmanager
 async def _checkpoint_of(directory: Path) -> AsyncIterator[Endpoint]:
     configuration = load_requester(directory, ask_passphrase)[1]
-    snapshot = await load_snapshot(directory, load_service(_REDIS, configuration.settings), _PATIENCE_SECONDS)
-    yield ClusterEndpoint(snapshot, largest_operation(configuration))
+    service = RedisService.for_settings(configuration.settings)
+    snapshot = await load_snapshot(directory, service, _PATIENCE_SECONDS)
+    yield CheckpointEndpoint(snapshot, largest_operation(configuration), service, snapshot.context)
 
 
 def _how_to_go_on(tracker: CopyProgress) -> str:

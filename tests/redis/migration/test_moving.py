@@ -15,8 +15,8 @@ from quorate.errors import ConfigurationError
 from quorate.redis import rdb
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.limits import Limits
-from quorate.redis.migration.comparing import Comparison, compare_all
-from quorate.redis.migration.endpoint import ClusterEndpoint, MovingFailed, sizes
+from quorate.redis.migration.comparing import Comparison, are_equal, compare_all
+from quorate.redis.migration.endpoint import CheckpointEndpoint, ClusterEndpoint, MovingFailed, sizes
 from quorate.redis.migration.file import write_file
 from quorate.redis.migration.reading import Reading
 from quorate.redis.migration.server import PASSWORD_VARIABLE, ServerEndpoint, TlsFiles, parse_url
@@ -83,6 +83,36 @@ def test_differences_are_found(filled: Any, redis_port: int, subject: Any) -> No
     assert not comparison.is_equal
     assert sorted(comparison.examples) == [(0, b"hash"), (5, b"set"), (15, b"hash")]
     assert (comparison.different, comparison.missing_libraries) == (3, 1)
+
+
+def test_a_checkpoint_gives_the_keys_that_commands_give(subject: Any) -> None:
+    async def keys_of(endpoint: ClusterEndpoint) -> dict[tuple[int, bytes], Any]:
+        return {key[:2]: key async for batch in Reading("cluster", endpoint).batches() for key in batch.items}
+
+    many = range(3000)
+    for key, value in VALUES.items():
+        for command in commands_for(key, value):
+            subject.ask(*command)
+    for verb, width in (("RPUSH", 1), ("SADD", 1), ("HSET", 2), ("ZADD", 2)):
+        for _ in range(2):  # a large value is split into pages at its next change
+            subject.ask(verb, verb, *(number for number in many for _ in range(width)), database=3)
+    subject.ask("SETRANGE", "paged", 1 << 20, "x", database=3)
+    subject.ask("PEXPIREAT", "RPUSH", IN_2050, database=3)
+    subject.ask("HPEXPIREAT", "HSET", IN_2050, "FIELDS", 1, 7, database=3)
+    subject.ask("HPEXPIRE", "HSET", 5000, "FIELDS", 1, 8, database=3)
+    subject.ask("SET", "gone", 1, "PX", 5000, database=3)
+    subject.ask("SWAPDB", 3, 4)
+    subject.service.time_set_back(60_000_000)  # the agreed time stays, so a minute has passed for the keys
+    context = subject.context()
+    subject.context = lambda: context
+
+    direct = asyncio.run(keys_of(CheckpointEndpoint(Service(subject), 1 << 20, subject.service, context)))
+    by_commands = asyncio.run(keys_of(ClusterEndpoint(Service(subject))))
+
+    assert direct.keys() == by_commands.keys()
+    assert ((4, b"gone") in direct, len(direct[4, b"HSET"].value.fields)) == (False, len(many) - 1)
+    assert [name for name, key in direct.items() if not are_equal(key, by_commands[name])] == []
+    assert (direct[4, b"RPUSH"].deadline, direct[4, b"HSET"].value.deadlines[b"7"]) == (IN_2050 - 60_000,) * 2
 
 
 def test_what_can_be_read_of_a_damaged_file_is_written(subject: Any, tmp_path: Path) -> None:

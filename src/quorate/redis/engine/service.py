@@ -3,7 +3,7 @@ checkpoints."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import repeat
 from typing import Self
@@ -16,8 +16,10 @@ from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
+from quorate.redis import rdb
 from quorate.redis.engine.catalogue import command_for, command_named
 from quorate.redis.engine.command import Call, Kind
+from quorate.redis.engine.commands.dumping import exported
 from quorate.redis.engine.errors import (
     OUT_OF_DISK,
     CommandError,
@@ -373,6 +375,16 @@ class RedisService:
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Apply the state tree *leaves* from a state transfer, making the result checkpoint *sequence_number*."""
         self._keyspace.install(sequence_number, leaves)
+
+    def export(self, context: Context, index: int, names: Iterable[bytes] | None = None) -> Iterator[rdb.Key]:
+        """Yield the live keys of a database, or those among *names*. This may remove expired keys, so it is only for
+        a copy of the state."""
+        self._begin(context)
+        database, offset = self._keyspace.databases[index], self._keyspace.clock.offset
+        for name in list(database.table) if names is None else names:
+            if (entry := database.find(name)) is not None:
+                deadline = entry.deadline - offset if entry.deadline else None
+                yield rdb.Key(index, name, exported(database, name, entry.value, offset), deadline)
 
     def next_deadline(self) -> int | None:
         """Return the agreed time of the next expiry, or 0 if keys must be evicted or counted now."""

@@ -49,6 +49,9 @@ class Comparison:
 
     def add(self, key: rdb.Key, other: rdb.Key | None) -> None:
         """Compare a source key with its copy *other*, which is None if the target lacks it."""
+        if type(key.value) is bytes and key == other:  # by far the most common case
+            self.keys += 1
+            return
         now = time.time_ns() // 1_000_000
         expired_fields = _fields_of(key) - _fields_of(other)
         key = _without_fields_until(key, now + _TOLERANCE)
@@ -123,6 +126,7 @@ async def _pairs(batch: Batch, endpoint: Endpoint) -> Iterator[tuple[rdb.Key, rd
     keys = [item for item in batch.items if isinstance(item, rdb.Key)]
     if not keys:
         return iter(())
-    names, large = [key.name for key in keys], {key.name for key in keys if size_of(key.value) > BATCH_BYTES}
+    names = [key.name for key in keys]
+    large = {key.name for key in keys if type(key.value) is not bytes and size_of(key.value) > BATCH_BYTES}
     found = {key.name: key for key in await fetch(endpoint, keys[0].database, names, ignore, large=large)}
     return ((key, found.get(key.name)) for key in keys)

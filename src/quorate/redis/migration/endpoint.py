@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from itertools import takewhile
 from typing import Any, Final, Protocol
 
 import hiredis
 
+from quorate.contract.service import Context
 from quorate.errors import QuorateError, RequestFailed
 from quorate.gateways.ports import Invoker
 from quorate.messages.error_texts import code_of_text
 from quorate.messages.reasons import Code
+from quorate.redis.engine import RedisService
 from quorate.redis.engine.operation import DATABASES, Pipeline, encode_command, encode_operation
 from quorate.redis.gateway.large import LargeInvoker
 from quorate.redis.gateway.replies import last_code
@@ -66,6 +69,14 @@ class ClusterEndpoint:
         reader = hiredis.Reader()
         reader.feed(result)
         return [reader.gets() for _ in commands]
+
+
+class CheckpointEndpoint(ClusterEndpoint):
+    """A copy of a cluster's state in this process. Its keys are read without commands, which is much faster."""
+
+    def __init__(self, invoker: Invoker, message_bytes: int, service: RedisService, context: Context) -> None:
+        super().__init__(invoker, message_bytes)
+        self.export = partial(service.export, context)
 
 
 def _code_of(reply: object) -> Code:

@@ -12,6 +12,7 @@ import hiredis
 from quorate.redis import rdb
 from quorate.redis.engine.commands.hyperloglog import without_wrong_estimate
 from quorate.redis.migration.endpoint import (
+    CheckpointEndpoint,
     ClusterEndpoint,
     Endpoint,
     MovingFailed,
@@ -91,6 +92,8 @@ async def fetch(
     *is_newer* marks an unknown server version, whose values are read with DUMP because ordinary commands may not show
     everything. Keys listed in *large*, or found to be large, are read in pieces.
     """
+    if isinstance(endpoint, CheckpointEndpoint):
+        return list(map(as_redis_reads_it, endpoint.export(database, names)))
     kinds = {}
     for name, kind in zip(names, await _types(endpoint, database, names), strict=True):
         if kind in _READING:
@@ -108,7 +111,7 @@ async def fetch(
         if (value := values.get(name)) is not None
     ]
     keys = await _with_field_deadlines(endpoint, database, keys)
-    return list(map(_as_redis_reads_it, keys)) if isinstance(endpoint, ClusterEndpoint) else keys
+    return list(map(as_redis_reads_it, keys)) if isinstance(endpoint, ClusterEndpoint) else keys
 
 
 async def _values(
@@ -151,8 +154,10 @@ def _value_in(reply: Any, verb: bytes, endpoint: Endpoint, database: int, name: 
         return None
 
 
-def _as_redis_reads_it(key: rdb.Key) -> rdb.Key:
-    return key._replace(value=without_wrong_estimate(key.value)) if isinstance(key.value, bytes) else key
+def as_redis_reads_it(key: rdb.Key) -> rdb.Key:
+    """Return a cluster's key without the cached count of a HyperLogLog, if that is wrong."""
+    value = without_wrong_estimate(key.value) if isinstance(key.value, bytes) else key.value
+    return key if value is key.value else key._replace(value=value)
 
 
 async def _types(endpoint: Endpoint, database: int, names: Sequence[bytes]) -> list[bytes]:

@@ -7,6 +7,7 @@ import time
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -15,8 +16,16 @@ import hiredis
 from quorate.errors import ConfigurationError
 from quorate.redis import rdb
 from quorate.redis.engine.operation import DATABASES
-from quorate.redis.migration.endpoint import Endpoint, MovingFailed, ask, sizes
-from quorate.redis.migration.fetching import Skip, dump_of_libraries, fetch, has_field_deadlines, libraries_in, refuse
+from quorate.redis.migration.endpoint import CheckpointEndpoint, Endpoint, MovingFailed, ask, sizes
+from quorate.redis.migration.fetching import (
+    Skip,
+    as_redis_reads_it,
+    dump_of_libraries,
+    fetch,
+    has_field_deadlines,
+    libraries_in,
+    refuse,
+)
 from quorate.redis.rdb.objects import EXPIRING_FIELDS
 from quorate.redis.rdb.payload import KNOWN, version_of
 
@@ -82,6 +91,8 @@ async def read_all(reading: Reading, tell: Callable[[int, float], None]) -> None
 def size_of(value: rdb.Value) -> int:
     """Estimate a value's size in bytes."""
     match value:
+        case bytes():
+            return len(value)
         case rdb.List(parts) | rdb.Set(parts) | rdb.SortedSet(parts):
             return sum(map(len, parts)) + 8 * len(parts)
         case rdb.Hash(fields):
@@ -89,8 +100,6 @@ def size_of(value: rdb.Value) -> int:
         case rdb.Stream(entries, groups=groups):
             size = sum(16 + sum(map(len, fields)) + 4 * len(fields) for _, fields in entries)
             return size + sum(64 * (1 + len(group.consumers) + len(group.pending)) for group in groups)
-        case _:
-            return len(value)
 
 
 def _items_in(source: rdb.Source, skip: Skip) -> Iterator[rdb.Key | rdb.Library]:
@@ -110,16 +119,9 @@ async def _read_file(path: Path, skip: Skip) -> AsyncGenerator[Batch, None]:
         with path.open("rb") as file:
             whole = max(path.stat().st_size, 1)
             source = rdb.Source(more=file.read)
-            items: list[rdb.Key | rdb.Library] = []
-            size = 0
-            for item in _items_in(source, skip):
-                if items and (size >= BATCH_BYTES or len(items) >= BATCH_KEYS or _belongs_elsewhere(item, items[-1])):
-                    yield Batch(items, size, source.position / whole)
-                    items, size = [], 0
-                    await asyncio.sleep(0)
-                items.append(item)
-                size += len(item.code) if isinstance(item, rdb.Library) else len(item.name) + size_of(item.value)
-            yield Batch(items, size, 1.0)
+            for items, size in _in_batches(_items_in(source, skip)):
+                yield Batch(items, size, source.position / whole)
+                await asyncio.sleep(0)
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror or error}") from None
     except rdb.UnknownForm as what:
@@ -132,9 +134,19 @@ async def _read_file(path: Path, skip: Skip) -> AsyncGenerator[Batch, None]:
         raise MovingFailed(f"{path} is damaged or no RDB file{where}: {error}") from None
 
 
-def _belongs_elsewhere(item: rdb.Key | rdb.Library, other: rdb.Key | rdb.Library) -> bool:
-    database = item.database if isinstance(item, rdb.Key) else None
-    return database != (other.database if isinstance(other, rdb.Key) else None)
+def _in_batches(items: Iterable[rdb.Key | rdb.Library]) -> Iterator[tuple[list[rdb.Key | rdb.Library], int]]:
+    """Group *items* into batches of one database, or of libraries, and yield each with its size."""
+    batch: list[rdb.Key | rdb.Library] = []
+    size, previous = 0, None
+    for item in items:
+        database = item.database if isinstance(item, rdb.Key) else None
+        if batch and (size >= BATCH_BYTES or len(batch) >= BATCH_KEYS or database != previous):
+            yield batch, size
+            batch, size = [], 0
+        batch.append(item)
+        size += len(item.code) if isinstance(item, rdb.Library) else len(item.name) + size_of(item.value)
+        previous = database
+    yield batch, size
 
 
 async def _read_place(endpoint: Endpoint, skip: Skip) -> AsyncGenerator[Batch, None]:
@@ -145,6 +157,12 @@ async def _read_place(endpoint: Endpoint, skip: Skip) -> AsyncGenerator[Batch, N
         yield Batch(libraries, sum(len(library.code) for library in libraries), 0.0)
     counts = await sizes(endpoint)
     total, done = max(sum(counts.values()), 1), 0
+    if isinstance(endpoint, CheckpointEndpoint):
+        for items, size in _in_batches(map(as_redis_reads_it, chain.from_iterable(map(endpoint.export, counts)))):
+            done += len(items)
+            yield Batch(items, size, done / total)
+            await asyncio.sleep(0)
+        return
     fetching: deque[tuple[int, asyncio.Task[list[rdb.Key]]]] = deque()
     """The fetches in flight, with their sizes, in the order in which they are yielded."""
     try:

@@ -10,6 +10,7 @@ from quorate.redis import rdb
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import Call, Command, Kind
 from quorate.redis.engine.commands.field_expiration import put_hash
+from quorate.redis.engine.database import Database
 from quorate.redis.engine.errors import SYNTAX, CommandError
 from quorate.redis.engine.numbers import INTEGER_MAX
 from quorate.redis.engine.paged.large_list import LargeList
@@ -109,9 +110,15 @@ def dump(call: Call, arguments: list[bytes]) -> bytes:
     entry = call.database.find(arguments[1])
     if entry is None:
         return call.dialect.null
-    fields = call.database.live_fields(arguments[1])
-    value = as_plain(entry.value) if fields is None else rdb.Hash(dict(fields.items()), fields.deadlines())
-    return bulk(rdb.dump(_shifted(value, -call.keyspace.clock.offset)))
+    return bulk(rdb.dump(exported(call.database, arguments[1], entry.value, call.keyspace.clock.offset)))
+
+
+def exported(database: Database, key: bytes, value: object, offset: int) -> rdb.Value:
+    """Convert the value of a key that was just found, with its times in Unix time. *offset* is the clock's."""
+    if type(value) is bytes:
+        return value
+    fields = database.live_fields(key)
+    return _shifted(as_plain(value) if fields is None else rdb.Hash(dict(fields.items()), fields.deadlines()), -offset)
 
 
 def restore(call: Call, arguments: list[bytes]) -> bytes:
