@@ -48,7 +48,7 @@ PARTS: Final = {
             "Large state",
             "Many keys with values of 100 bytes, beside etcd.",
             [large_state.many_keys, large_state.restart_beside_baseline],
-            [catching_up.restart_under_load],
+            [catching_up.restart_under_load, history.backups_and_export],
         ),
         Part(
             "Classes",

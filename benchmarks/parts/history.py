@@ -11,11 +11,13 @@ from pathlib import Path
 from typing import Final
 
 from benchmarks.load.operations import WRITES, Operations
+from benchmarks.machine import Snapshot
 from benchmarks.measurement import MeasurementFailed, Metric, Sample
 from benchmarks.rounds import Options, Rounds, Rows, alternate
 from benchmarks.systems.quorate import cluster_of, loaded
 
 _HISTORY_BYTES: Final = 1 << 30
+_WRITES: Final = 3200
 _WITH_USAGE: Final = """
 import atexit, runpy, sys, time
 peak = lambda: open("/proc/self/status").read().partition("VmHWM:")[2].split()[0]
@@ -55,6 +57,31 @@ def history(options: Options) -> Rows:
         yield increments.row(title, "30 times the keys", metric, ("30 times the keys", "small state"))
     for metric, what in {Metric.MEGABYTES: "peak memory", Metric.SECONDS: "CPU time"}.items():
         yield replays.row(f"searching {10 * writes.keys:,} writes: {what}", "ten times", metric, ("ten times", "once"))
+
+
+def backups_and_export(options: Options) -> Rows:
+    """Compare an increment and `redis export` with a full backup. CPU time is that of the command and all replicas."""
+    with cluster_of() as cluster:
+        system, place, found = cluster.loaded(), cluster.processes.folder, Rounds()
+        system.fill(Operations(keys=options.keys, value_bytes=100))
+
+        def measure(name: str, *arguments: str | Path) -> None:
+            before, files = Snapshot.take(system.pids), set(place.glob("copies/[!.]*"))
+            own = _run(*arguments, "--json")[1][Metric.SECONDS]
+            found.samples[f"{name}, the command alone"] = [{Metric.SECONDS: own}]
+            seconds = own + (Snapshot.take(system.pids).cpu_seconds - before.cpu_seconds) * len(system.pids)
+            [file] = set(place.glob("copies/[!.]*")) - files
+            found.samples[name] = [{Metric.SECONDS: seconds, Metric.MEGABYTES: file.stat().st_size / 1e6}]
+
+        backup = ("backup", cluster.client, place / "copies", "--incremental", "--timeout", "600")
+        measure("full backup", *backup)
+        system.fill(Operations(keys=_WRITES, value_bytes=100), 32)  # their hashes spread them over the tree
+        measure("increment", *backup)
+        measure("redis export", "redis", "export", place / "copies" / "dump.rdb", cluster.client)
+    for name in ("full backup", "increment", "redis export"):
+        yield found.row(f"{name}: CPU time of the command alone", f"{name}, the command alone", Metric.SECONDS)
+        for metric, what in {Metric.SECONDS: "CPU time", Metric.MEGABYTES: "size"}.items():
+            yield found.row(f"{name} of {options.keys:,} keys: {what}", name, metric, (name, "full backup"))
 
 
 def _run(*arguments: str | Path) -> tuple[str, Sample]:
