@@ -156,4 +156,5 @@ def _progress(standing: ClusterStatus) -> str | None:
     if change.border:
         return f"the present configuration ends at sequence number {change.border:,}"
     names = [member.name for member in change.membership.replicas if member.public_key in change.unready]
-    return "; ".join([f"waiting for {', '.join(names) or 'the newcomers'} to catch up", *standing.newcomer_obstacles])
+    why = "; ".join(standing.newcomer_obstacles) or "a newcomer's log says if it cannot"
+    return f"waiting for {', '.join(names) or 'the newcomers'} to catch up ({why})"

@@ -54,7 +54,10 @@ class VersionFetcher:
                 self._service.load_version()
             rounds = rounds + 1 if self.lacking or self._service.version_trouble else 0
             if rounds > QUIET_ROUNDS:
-                why = self._service.version_trouble or f"too few members send version {', '.join(sorted(self.lacking))}"
+                why = self._service.version_trouble or (
+                    f"too few members send version {', '.join(sorted(self.lacking))}, and none of release 0.6 does: "
+                    f"wait for them, or copy its files from a member's `versions` to {self._archive.folders[0]}"
+                )
                 self._telemetry.say_now_and_then(logging.WARNING, "classes-missing", (), {"why": why})
 
     def ask(self) -> None:
