@@ -8,12 +8,12 @@ import pytest
 from quorate.core import execution, reads
 from quorate.core.guard import CallInterrupted, LocalFailure
 from quorate.core.ports import Context
-from quorate.core.replay import Replay, ring_bytes
+from quorate.core.replay import Replay, repair_ring, ring_bytes
 from quorate.core.state import Mode
 from quorate.errors import NotReady
 from quorate.lab.sim.stuck_calls import MemoryAttempts
 from quorate.messages.codec import encode
-from quorate.messages.protocol import Outcome, Stuck
+from quorate.messages.protocol import Commit, Outcome, Prepare, PrePrepare, Stuck
 from quorate.messages.reads import Await
 from quorate.messages.skips import Stance
 from support.core.compiled import BOTH_RULES
@@ -98,6 +98,38 @@ def test_stuck_2_a_slower_replay_undoes_no_result():
     assert group.totals() == [111] * 4
 
 
+@BOTH_RULES
+def test_stuck_2_the_numbers_of_a_replaced_chain_have_a_limit_again(rules):
+    group = SlowGroup(rules=rules)
+    group.core(3).replay = Replay(memoryview(bytearray(ring_bytes(16))))
+    group.reaches = lambda _, receiver, message: isinstance(message, PrePrepare) or receiver == 3
+    for timestamp in (1, 2):
+        group.submit(group.request((b"add 1000",), group.session, timestamp), 0)
+    assert (group.totals(), group.attempts[3].done) == ([0, 0, 0, 2000], 3)
+
+    group.reaches = lambda sender, receiver, message: (
+        3 not in (sender, receiver) and not (isinstance(message, Prepare | Commit) and message.view == 0)
+    )
+    group.advance(5000)
+    group.reaches = lambda *_: True
+    group.advance(3000)
+    assert (group.totals(), group.core(3).last_executed) == ([1000] * 4, 2)
+
+    group.submit(group.request((b"add 1", SLOW), group.session, 3))
+    group.advance(1500)
+    assert group.totals() == [1001] * 4
+
+
+def test_stuck_2_a_replaced_chain_stays_forgotten_when_its_notes_are_repaired():
+    replay = Replay(ring := memoryview(bytearray(ring_bytes(16))))
+    for number in (1, 2, 3):
+        replay.note(number, b"seed", ())
+    synced = bytes(ring)
+    replay.forget_from(2)
+    repair_ring(ring, synced)
+    assert Replay(ring).until == 1
+
+
 def test_stuck_3_a_liar_and_two_slow_replicas_drop_nothing():
     group = SlowGroup(slow=(0, 1))
     group.stopped.add(3)
@@ -112,8 +144,8 @@ def test_stuck_3_a_liar_and_two_slow_replicas_drop_nothing():
 
 @pytest.mark.parametrize(("skip", "total"), [(False, 111), ((1,), 1)])
 def test_stuck_3_without_one_replica_the_operation_runs_unless_an_operator_skips_it(skip, total):
-    group, _ = without_replica_3()
-    group.skips[2] = skip
+    group, operation = without_replica_3()
+    group.skips[operation[:2]] = skip
     group.advance(4000)
     assert group.totals()[:3] == [total] * 3
 

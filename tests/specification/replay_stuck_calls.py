@@ -84,7 +84,7 @@ def replay(recording: Recording) -> Counter[str]:
     """Return how often each step was taken. Raises Refused."""
     liars, taken = recording.liars, Counter[str]()
     records = [one.record for one in recording.events if isinstance(one, Kept) and one.replica not in liars]
-    events = [one for one in recording.events if records and _may_matter(one)]
+    events = _without_replaced_runs([one for one in recording.events if records and _may_matter(one)])
     stored = (one.record for one in events if isinstance(one, Stored))
     decided = {(one.sequence_number, one.digest) for one in stored if isinstance(one, DecidedRecord)}
     for operation in sorted({record.operation for record in records if record[:2] in decided}):
@@ -96,6 +96,20 @@ def replay(recording: Recording) -> Counter[str]:
             raise Refused(f"operation {label(operation[0], operation[2])}: {refusal}") from None
         taken += one.run.taken
     return taken
+
+
+def _without_replaced_runs(events: list[Event]) -> list[Event]:
+    """Leave out a replica's runs from a number on, if it has later run another batch at that number."""
+    replaced: set[int] = set()
+    standing: defaultdict[int, dict[int, Ran]] = defaultdict(dict)
+    for at, event in enumerate(events):
+        if isinstance(event, Ran):
+            runs, number = standing[event.replica], event.sequence_number
+            if any(one.sequence_number == number and one.digest != event.digest for one in runs.values()):
+                replaced |= {place for place, one in runs.items() if one.sequence_number >= number}
+                standing[event.replica] = {place: one for place, one in runs.items() if place not in replaced}
+            standing[event.replica][at] = event
+    return [event for at, event in enumerate(events) if at not in replaced]
 
 
 def _may_matter(event: Event) -> bool:

@@ -21,7 +21,8 @@ from specification.logic import (
 spec = Specification("stuck_calls")
 
 finished = Fact("finished", REPLICA)
-"""i has run the operation to its end, so a result may have left."""
+"""i has run the operation to its end, so a result may have left. A run in a chain that another batch has replaced at i
+does not count, as no client accepts its results (TENT-4)."""
 stuck = Fact("stuck", REPLICA, ROUND)
 voted_drop = Fact("voted_drop", REPLICA, ROUND)
 voted_run = Fact("voted_run", REPLICA, ROUND)

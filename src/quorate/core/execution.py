@@ -128,6 +128,7 @@ def go_back(core: Core) -> None:
     """
     if core.tentative:
         core.note("tentative-undone", sequence_number=core.last_executed + 1, batches=len(core.tentative))
+        core.replay.until = max(core.replay.until, core.last_run)
         core.tentative.clear()
     core.reads.changed_at = min(core.reads.changed_at, core.last_executed)
     if core.guard.must_restart():
@@ -251,6 +252,7 @@ def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
 def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[ExecutedRequest]:
     """Advance the agreed time and the seed, run the service's tick if it is due, then run each request."""
     core.tables.advance(batch.time, sequence_number, batch.digest)
+    stuck.forget_undone(core, sequence_number)
     core.reads.promised = max(core.reads.promised, sequence_number)
     deadline = guard.next_deadline(core)
     is_due = deadline is not None and deadline <= core.tables.time

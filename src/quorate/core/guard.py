@@ -92,6 +92,9 @@ class Attempts(Protocol):
     def is_replay(self, sequence_number: int) -> bool:
         """Whether this replica may have finished a batch of this number before, in any process (STUCK-2)."""
 
+    def forget_from(self, sequence_number: int) -> None:
+        """Record that the finished batches from this number on were undone and replaced (STUCK-2)."""
+
     def begin(self, sequence_number: int, digest: bytes) -> None:
         """Record that a batch is starting."""
 
@@ -129,6 +132,9 @@ class NoAttempts:
     def is_replay(self, sequence_number: int) -> bool:
         """Return True: without records, any batch may have been finished before."""
         return True
+
+    def forget_from(self, sequence_number: int) -> None:
+        """Do nothing."""
 
     def begin(self, sequence_number: int, digest: bytes) -> None:
         """Do nothing."""

@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 
 _NOTE: Final = Struct("<Q16sI")
 _SEALED: Final = Struct(f"<{_NOTE.size}sI")
+_ERASED: Final = bytes(_NOTE.size)
 
 NOTHING_STORED: Final = 1
 """Initial value of a batch's write checksum. Nonzero, to differ from checksums that cover only results."""
@@ -102,8 +103,9 @@ class Replay:
         self._earlier = decode_ring(ring or b"")
         """Result checksums from earlier processes that no replay has confirmed yet. `note` ignores this process's own,
         as it gets a batch twice only after a damaged state was replaced."""
-        self.until: Final = max(self._earlier, default=0)
-        """The highest sequence number with a checksum from an earlier process."""
+        self.until = max(self._earlier, default=0)
+        """The highest sequence number with a checksum from an earlier process, or of an undone batch. The native core
+        leaves the batches up to it to Python."""
         self.differs_at = 0
         """The batch whose replay gave different results, or 0."""
 
@@ -126,6 +128,14 @@ class Replay:
         note, seal = _SEALED.unpack_from(self.ring, sequence_number * _SEALED.size % len(self.ring))
         number, seed, checksum = _NOTE.unpack(note)
         return (seed, checksum) if number == sequence_number and crc32(note) == seal else None
+
+    def forget_from(self, sequence_number: int) -> None:
+        """Erase the notes from this number on. Their places stay sealed, or `repair_ring` would bring them back."""
+        assert self.ring is not None
+        for number in sorted(decode_ring(self.ring), reverse=True):
+            if number >= sequence_number:
+                _SEALED.pack_into(self.ring, number * _SEALED.size % len(self.ring), _ERASED, crc32(_ERASED))
+        self.until = sequence_number - 1
 
     def compare(self, sequence_number: int, seed: bytes, executions: Iterable[ExecutedRequest]) -> None:
         """DISK-7: raise OtherResults if a batch that a rollback has repeated contradicts its checksum."""

@@ -2,7 +2,7 @@
 
 STUCK-1  A replica whose operation exceeds `call_cpu_ms`, runs out of memory or crashes it twice records that on disk,
          and does not run it again until the vote has ended.
-STUCK-2  It never does so for an operation that it may have finished before.
+STUCK-2  It never does so for an operation that it may have finished before, unless another batch has replaced that.
 STUCK-3  Once the batch is decided, it casts one vote. DROP needs all n replicas to be stuck.
 STUCK-4  With a quorum of DROP the batch runs without the operation. With a quorum of RUN it runs with twice the
          limit, which may lead to another round. Before state format 6 it runs without a limit.
@@ -45,6 +45,15 @@ def is_limited(core: Core, sequence_number: int, digest: bytes, position: int) -
         return False
     records = _records_of(core, sequence_number, digest)
     return all(one.position < position or (one.position == position and one.has_next_round) for one in records)
+
+
+def forget_undone(core: Core, sequence_number: int) -> None:
+    """STUCK-2: if the batch that begins replaces one that was finished here, that one and all later ones count no more.
+    No client has accepted their results, or this batch could not have prepared (TENT-4)."""
+    noted = core.replay.noted(sequence_number)
+    if noted is not None and not core.tables.seed.startswith(noted[0]):
+        core.guard.attempts.forget_from(sequence_number)  # first: after a crash, only the note would show the need
+        core.replay.forget_from(sequence_number)
 
 
 def is_share_limited(core: Core, sequence_number: int, digest: bytes, client: bytes) -> bool:

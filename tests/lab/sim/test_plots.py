@@ -7,6 +7,7 @@ from functools import cache
 import pytest
 
 from quorate.config import Settings
+from quorate.core import stuck
 from quorate.lab.sim.explore import Campaign
 from quorate.lab.sim.network import two_way_cut
 from quorate.lab.sim.plan import ClientPlan, Crash, Cut, Death, Fault, Loss, NetworkPlan, Plan, TraitorPlan
@@ -89,6 +90,13 @@ def test_tent_3_chains_are_undone_beside_stuck_calls_power_cuts_and_changes_of_m
     ):
         outcomes = (outcome_of(plan.seed, "undone-chains") for plan in plans if has_twist(plan))
         assert any(not outcome.verdicts and outcome.happened.get("chain undone") for outcome in outcomes)
+
+
+def test_stuck_2_an_endless_call_hangs_a_replica_that_judges_by_number_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(stuck, "forget_undone", lambda core, sequence_number: None)
+    plans = (draw_plan(seed, "undone-chains") for seed in range(100))
+    outcomes = (World(plan).run() for plan in plans if plan.settings.call_cpu_ms)
+    assert any("has no limit" in verdict.text for outcome in outcomes for verdict in outcome.verdicts)
 
 
 @pytest.mark.parametrize("seed", [18, pytest.param(23, marks=pytest.mark.long)])

@@ -24,6 +24,16 @@ def test_stuck_2_two_deaths_count_unless_the_batch_was_logged_before_a_reboot(tm
     assert [record.operation for record in life.stuck] == [(7, DIGEST, 3)] * is_stuck
 
 
+def test_stuck_2_replaced_batches_are_forgotten_but_a_reboot_is_not(tmp_path):
+    core, life = Group().core(0), Executing(tmp_path, HERE)
+    core.reads.promised = 5
+    life.resume(core)
+    life.begin(7, DIGEST)
+    life.end(True)
+    life.forget_from(4)
+    assert (life.is_replay(5), life.is_replay(6), read_notes(tmp_path, HERE).done) == (True, False, 3)
+
+
 def test_a_record_blocks_its_batch_then_skips_the_operation_until_it_is_removed(tmp_path):
     def after_restart(*records):
         assert Executing(tmp_path, HERE).keep_stuck(records)

@@ -90,6 +90,10 @@ MakeBehaviour = Callable[["ReplicaNode", Iterable[Record], bool], Behaviour]
 """Factory for a replica's program. Takes the node, its records on disk, and whether its votes are lost."""
 
 
+class TurnLost(BaseException):
+    """The service never returns, so the turn has no effects. The replica is down until somebody starts it."""
+
+
 class Machine(NamedTuple):
     """A replica's simulated machine: service factory, clock, speed and disk."""
 
@@ -367,6 +371,9 @@ class ReplicaNode:
                 self._world.rules.see_turn(honest, effects)
                 _check_senders(honest.core, effects)
             self._look_inside()
+        except TurnLost:
+            self.crash()
+            return
         except Exception as error:  # noqa: BLE001 - the checker reports any failure of a correct replica
             self._stop(error)
             return

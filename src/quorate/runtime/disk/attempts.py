@@ -12,7 +12,7 @@ counted anew. Its layout, in bytes, integers in little-endian order:
       0   8  the name and version of the format
       8  16  the incarnation of the cluster; the file of another one counts as empty
      24  40  PRESENT: sequence number and digest of the batch that is being executed, zeros when none is
-     64  40  DONE: of the highest batch that was executed
+     64  40  DONE: of the highest batch that was executed, and not replaced
     104  40  SUSPECT: of the batch that the process died in last, or that the service could not execute
     144   8  how many times in a row the process died in it
     152 256  the operation that is being executed: its client, its length, its first bytes
@@ -179,6 +179,11 @@ class Executing:
         """Whether this replica may have finished a batch of this number before."""
         before_boot: int = _COUNT.unpack_from(self._map, _BEFORE_BOOT_AT)[0]
         return sequence_number <= max(self._done(), before_boot)
+
+    def forget_from(self, sequence_number: int) -> None:
+        """Record that the finished batches from this number on were replaced. The mark of the last boot stays, as a
+        power cut may have lost the notes of those that replaced them."""
+        _BATCH.pack_into(self._map, _DONE_AT, min(self._done(), sequence_number - 1), b"")
 
     def keep_stuck(self, records: tuple[StuckRecord, ...]) -> bool:
         """Replace the records of stuck operations. Return False if the disk fails."""
