@@ -5,10 +5,12 @@ from itertools import count
 import pytest
 
 from quorate.core import penalties
+from quorate.core.guard import Guard
 from quorate.core.penalties import ALL_CALLS, FIRST_SUSPENSION, Penalties
+from quorate.core.ports import Context
 from quorate.messages.access import LiftPenalties, encode_access
 from quorate.messages.protocol import Outcome, Stuck
-from quorate.messages.skips import TICK, covers, share_of
+from quorate.messages.skips import FIRST_TIMER, TICK, covers, share_of
 from quorate.objects.engine.json_calls import encode_call
 from quorate.objects.proxy.idempotency import with_key
 from quorate.objects.wire.calls import JSON_SUFFIX
@@ -83,6 +85,32 @@ def test_stuck_8_nothing_is_cut_if_a_replica_has_finished_or_the_format_is_old(s
     group.fail = group.exceed_share
     assert group.call(b"add 1", SLOW, b"add 100") == (Outcome.EXECUTED, (b"1", b"11", b"111"))
     assert any(isinstance(message, Stuck) for _, message in group.sent) == (state_format == 6)
+
+
+@BOTH_RULES
+@pytest.mark.parametrize(("state_format", "behind"), [(6, 3), (7, 1)])
+def test_stuck_8_behind_a_drop_each_key_gets_one_call(rules, state_format, behind):
+    group = Callers(rules=rules, state_format=state_format)
+    cheap, second = (b"add 1",) * 3, group.open_session(timestamp=3)
+    for frame in (
+        group.request(cheap, second, 4),
+        group.request((*cheap, SLOW), group.sessions[1], 5, client=1),
+        group.request(cheap, group.session, 6),
+    ):
+        group.replicas[0].receive(group.authenticators[0].open(frame), group.now, group.wall)
+    group.settle(0)
+    group.advance(1500)
+    counts = {reply.timestamp: len(reply.results) for _, reply in group.replies}
+    assert [counts[timestamp] for timestamp in (4, 5, 6)] == [3, 4, behind]
+    assert group.call(*cheap)[1] == tuple(b"%d" % (6 + behind + at) for at in (1, 2, 3))
+
+
+def test_stuck_8_behind_a_dropped_timer_each_key_gets_one_timer():
+    guard, context = Guard(Penalties()), Context(b"", 0, b"", 1)
+    guard.dropped, guard.rationed_after = (FIRST_TIMER + 2,), FIRST_TIMER + 2
+    keys = enumerate((KEY, KEY, KEY, KEY, KEY, b"b" * 32))
+    fired = [at for at, key in keys if guard.begin_timer(at, key) and not guard.postpones_timer(context)]
+    assert fired == [0, 1, 3, 5]
 
 
 def test_a_skipped_tick_covers_no_share():

@@ -239,12 +239,14 @@ def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
         core.note("batch-skipped", sequence_number=sequence_number, digest=batch.digest)
     if core.guard.dropped and core.settings.call_cpu_ms:
         core.guard.dropped_at = sequence_number
+    if core.guard.dropped and core.tables.state_format >= features.ONE_CALL_BEHIND_DROP:
+        core.guard.rationed_after = min(core.guard.dropped)
     core.replay.begin(sequence_number, core.tables.state_format)
     try:
         with equal_nesting():
             return run_requests(core, sequence_number, batch)
     finally:
-        core.guard.dropped, core.guard.first_position = (), 0
+        core.guard.dropped, core.guard.rationed_after, core.guard.first_position = (), None, 0
         core.guard.served.clear()
         core.replay.end()
 
@@ -412,7 +414,7 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
     results: list[bytes | None] = []
     limit, size = core.settings.reply_bytes_max, 0
     budget = fill_budget(core)
-    operations = request.operations[: core.guard.take_allowance(request.client, tables.time)]
+    operations = request.operations[: core.guard.take_allowance(request.client, tables.time, core.guard.first_position)]
     suspended = tables.penalties.expire(request.client, tables.time)
     for position, operation in enumerate(operations, core.guard.first_position):
         if size > limit or (budget is not None and budget[0] < 0):

@@ -216,12 +216,14 @@ class Guard:
         """Whether the batch that is being executed is skipped."""
         self.dropped: tuple[int, ...] = ()
         """The positions of the operations that are left out of the batch that is being executed."""
+        self.rationed_after: int | None = None
+        """The position of that batch's first drop. No share can be reported behind it (STUCK-2, STUCK-8)."""
         self.first_position = 0
         """The position of the first operation of the request that is being executed."""
         self.timer_client = b""
         """The key that has set the running timer. It is empty until a tick's first timer begins."""
         self.served: Final[set[bytes]] = set()
-        """The suspended keys that have had their one call in the running tick, or in the running batch's requests."""
+        """The rationed keys that have had their one call in the running tick, or in the running batch's requests."""
         self.dropped_at = 0
         """The last batch that was executed without one of its operations (STUCK-6)."""
         self.interruption: Interruption | None = None
@@ -259,16 +261,18 @@ class Guard:
 
     def postpones_timer(self, context: Context) -> bool:
         """STUCK-8: whether the timer that has begun must wait for the next tick."""
-        return self.is_interrupted(context.sequence_number) or self.take_allowance(self.timer_client, context.time) == 0
+        is_interrupted = self.is_interrupted(context.sequence_number)
+        return is_interrupted or self.take_allowance(self.timer_client, context.time, self.position) == 0
 
-    def take_allowance(self, client: bytes, time: int) -> int | None:
-        """STUCK-8: grant calls to a key's next request or timer. Return their number, or None for all. A key that is
-        suspended from concurrent calls gets one in a tick, and one in a batch's requests. That begins here if its share
-        is dropped."""
+    def take_allowance(self, client: bytes, time: int, position: int) -> int | None:
+        """STUCK-8: grant calls to a key's request or timer at *position*. Return their number, or None for all. A key
+        that is suspended from concurrent calls gets one in a tick, and one in a batch's requests. That begins here if
+        its share is dropped. Behind a drop, the same holds for every key."""
         if CONCURRENT_CALLS not in self._penalties.suspensions(client, time):
-            if share_of(client) not in self.dropped:
+            if share_of(client) in self.dropped:
+                self._penalties.note_drop(client, [CONCURRENT_CALLS], time, spares_first=False)
+            elif self.rationed_after is None or position <= self.rationed_after:
                 return None
-            self._penalties.note_drop(client, [CONCURRENT_CALLS], time, spares_first=False)
         is_served = client in self.served
         self.served.add(client)
         return 0 if is_served else 1

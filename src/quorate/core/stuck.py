@@ -11,6 +11,7 @@ STUCK-6  A drop is followed by a checkpoint, which replicas without a vote fetch
 STUCK-7  A stuck replica moves on to a round that f + 1 others have reached, and is stuck there without another try.
 STUCK-8  A key's operations and timers in one batch share the limit. A replica at which they exceed it together is stuck
          on that *share*, between two of them. If it is dropped, the key gets one of each in a batch, for a while.
+         Behind any drop, every key gets one of each in the rest of that batch.
 """
 
 from __future__ import annotations
