@@ -39,6 +39,26 @@ def totals(group: Group) -> list[int]:
 
 
 @BOTH_RULES
+@pytest.mark.parametrize(("limit", "work", "checkpoint"), [(900, 900, 16), (900, 899, 0), (9, 499, 0), (0, 10**6, 0)])
+def test_cp_6_a_checkpoint_comes_after_so_much_work_even_if_the_primary_has_no_room(
+    rules, limit, work, checkpoint
+) -> None:
+    group = Group(settings=replace(SETTINGS, call_cpu_ms=limit, batches_in_flight=1), rules=rules)
+    session = group.open_session()
+    group.reaches = lambda sender, receiver, message: not isinstance(message, Commit)
+    write(group, session, 1, 1)
+    for number, replica in enumerate(group.replicas):
+        replica.core.meter.interval_work = 1000 * work
+        if replica.must_end_interval():
+            replica.end_interval(group.now, group.wall)
+        group.settle(number)
+    group.reaches = lambda sender, receiver, message: True
+    group.advance(500)
+    assert (group.core(1).log.low_watermark, group.core(1).view) == (checkpoint, 0)
+    assert group.core(1).meter.interval_work == (0 if checkpoint else 1000 * work)
+
+
+@BOTH_RULES
 def test_cp_6_a_checkpoint_comes_after_so_many_bytes(rules) -> None:
     group = Group(settings=SETTINGS, rules=rules)
     session = group.open_session()

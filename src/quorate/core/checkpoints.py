@@ -67,7 +67,7 @@ def take(core: Core, sequence_number: int) -> None:
         core.large_results.put(*trimmed)
     frozen = Frozen(core.tables.snapshot(), core.tables.digest())
     core.checkpoints.hashing = (sequence_number, frozen)
-    core.guard.unfrozen = sequence_number
+    core.guard.unfrozen, core.meter.interval_work = sequence_number, 0
     freeze(core, sequence_number)
 
 

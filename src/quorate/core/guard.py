@@ -358,6 +358,7 @@ def tick(core: Core, context: Context) -> None:
     """GUARD-1: run the service's tick. GUARD-4: a skipped batch runs `skip_tick` instead."""
     run = core.hooks.skip_tick if core.guard.is_skipping or TICK in core.guard.dropped else core.service.tick
     core.guard.timer_client, core.guard.attempts.position[0] = b"", TICK
+    began = core.meter.now()
     try:
         if run is not None:
             run(context)
@@ -367,6 +368,7 @@ def tick(core: Core, context: Context) -> None:
         core.guard.tick_rests_until = core.now + FIRST_PAUSE
     finally:
         core.guard.served.clear()
+        core.meter.interval_work += core.meter.now() - began
     core.guard.attempts.position[0] = NOWHERE
     raise_if_interrupted(core, context.sequence_number)
 

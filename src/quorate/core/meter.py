@@ -24,6 +24,8 @@ class Meter:
     def __init__(self) -> None:
         self.clock: Callable[[], int] | None = None
         self.charges: list[Charge] = []
+        self.interval_work = 0
+        """Microseconds in requests and ticks since the last checkpoint, which a restart would repeat (CP-6)."""
         self.throttled: Container[bytes] = ()
         """The clients that use more than their share of service time, in total or on one connection."""
         self.is_contended = True

@@ -32,6 +32,8 @@ from quorate.messages.protocol import (
 )
 from quorate.messages.records import DecidedRecord, PreparedRecord, PrePreparedRecord, ProposingRecord
 
+INTERVAL_WORK_MIN_MS: Final = 500
+"""Less work ends no checkpoint interval, however small `call_cpu_ms` is, as filling one is work too."""
 FILL_MAX: Final = 128
 """Maximum number of empty batches proposed at once, so that their votes fit the links' queues (CP-6)."""
 SPACED_BATCHES_MAX: Final = 3 * SENDS_PER_ROUND_TRIP
@@ -97,6 +99,22 @@ def fill_interval(core: Core) -> None:
         core.interval = core.interval._replace(filled_after=after, filled_until=until)
     for _ in range(after, until):
         propose_batch(core, [])
+
+
+def must_end_interval(core: Core) -> bool:
+    """CP-6: whether this is the primary, and a restart would repeat `call_cpu_ms` of work. It reads nothing that the
+    native core changes."""
+    limit = core.settings.call_cpu_ms
+    is_long = limit > 0 and core.meter.interval_work >= max(limit, INTERVAL_WORK_MIN_MS) * MILLISECOND
+    return is_long and core.is_primary and not core.may_have_lost_proposals and not core.guard.must_restart()
+
+
+def end_interval(core: Core) -> None:
+    """CP-6: treat the interval as full. This does not wait for `has_room`, which a busy primary never has."""
+    is_due, core.meter.interval_work = must_end_interval(core), 0
+    if is_due and core.log.in_window(core.next_sequence_number):
+        count_bytes(core, core.next_sequence_number - 1, core.checkpoint_bytes)
+        fill_interval(core)
 
 
 def has_room(core: Core) -> bool:

@@ -261,6 +261,16 @@ class Replica:
         core.now, core.wall = now, wall
         disk_space.on_space(core, space)
 
+    def must_end_interval(self) -> bool:
+        """Whether `end_interval` is due. Does not interrupt the native core."""
+        return normal_case.must_end_interval(self._core)
+
+    def end_interval(self, now: int, wall: int) -> None:
+        """Bring the next checkpoint forward, so that little is left to replay (CP-6). Call `settle` afterwards."""
+        core = self.core
+        core.now, core.wall = now, wall
+        normal_case.end_interval(core)
+
     def worked(self, took: int) -> None:
         """Record the duration of the last turn in microseconds, which `now` excludes (TIMER-9)."""
         timers.on_work(self._core, took)

@@ -301,7 +301,12 @@ class Assembly:
         node.proofs = self.proofs
         node.answer_step_down = partial(answer_step_down, self.replica, self.authenticator, node)
         node.when_settled = self._shut_out_outdated_peers
+        node.when_charged = self._bound_replay
         return node
+
+    def _bound_replay(self) -> None:
+        if self.replica.must_end_interval():
+            self.node.with_next_time("end interval", self.replica.end_interval)
 
     def _shut_out_outdated_peers(self) -> None:
         """From state format 7 on, refuse releases that cannot encrypt their links, and close the links to them."""

@@ -81,6 +81,8 @@ class Node:
     take_sources: Callable[[StatePieces, tuple[bytes, ...]], None] | None = None
     when_settled: Callable[[], None] | None = None
     """Called after `settle`, before anything that it has produced is sent."""
+    when_charged: Callable[[], None] | None = None
+    """Called after recent work has been charged, in native turns too."""
 
     def __init__(
         self,
@@ -219,6 +221,8 @@ class Node:
         """Charge recent work to the clients' accounts, and schedule the release of throttled frames."""
         now = self._clock.now()
         self._throttle.settle(now)
+        if self.when_charged is not None:
+            self.when_charged()
         due = self._throttle.next_release(now)
         if due is not None and due <= now:
             self._schedule()

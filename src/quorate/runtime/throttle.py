@@ -139,6 +139,8 @@ class Throttle:
         if accounts.review(now):
             self._advise(now)
         for key, kind, number, operations, work in charges:
+            if kind == REQUEST:
+                self.meter.interval_work += work
             link = self._origin(key, kind == REQUEST, number)
             backlog = 0 if link is None or kind == AWAIT else len(self._queues.get(link, ()))
             factor = FLOOD_FACTOR if backlog > FLOOD_FRAMES else 1
