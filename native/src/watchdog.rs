@@ -15,6 +15,8 @@ use crate::clocks;
 use crate::replica::attempts::{running_call, Running};
 
 const INTERVAL: Duration = Duration::from_millis(100);
+/// `interrupts.WAIT_FACTOR`.
+const WAIT_FACTOR: i64 = 10;
 /// The places in `Executing.watchdog_cells`.
 const HEARTBEAT: usize = 0;
 const LIMIT_FACTOR: usize = 1;
@@ -28,7 +30,7 @@ pub struct Watchdog(Mutex<Option<Sender<()>>>);
 
 #[pymethods]
 impl Watchdog {
-    /// `limit` and `grace` are CPU time, in microseconds.
+    /// `limit` and `grace` are in microseconds.
     #[new]
     fn new(
         file: PyBuffer<u8>,
@@ -47,14 +49,16 @@ impl Watchdog {
             let (arguments, variables) = (pointers(&command), pointers(&environment));
             // SAFETY: the array is not resized while the buffer lives, and has these places.
             let cell = |place| unsafe { cells.buf_ptr().cast::<i64>().add(place).read_volatile() };
-            let (mut seen, mut since) = (None, 0);
+            let (mut seen, mut since, mut waited) = (None, 0, 0);
             while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 let (call, now) = (running_call(&file), clocks::cpu());
+                waited += INTERVAL.as_micros() as i64; // no clock is read, as a paused machine is no reason
                 if seen.replace((call, cell(HEARTBEAT))) != seen {
-                    since = now;
+                    (since, waited) = (now, 0);
                 }
                 let Some(Running { is_replay, .. }) = call else { continue };
-                let (overdue, factor) = (now - since - grace, if is_replay { 0 } else { cell(LIMIT_FACTOR) });
+                let overdue = (now - since - grace).max((waited - grace).div_euclid(WAIT_FACTOR));
+                let factor = if is_replay { 0 } else { cell(LIMIT_FACTOR) };
                 if overdue >= 0 && IS_STOPPING.load(Relaxed) {
                     // SAFETY: this ends the process, and runs nothing more.
                     unsafe { libc::_exit(0) }

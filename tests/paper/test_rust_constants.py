@@ -60,6 +60,7 @@ SAME_NAME = {
     "state/table": {"state.table": "_KEYS_A_LEAF"},
     "traffic": {"redis.gateway.tools.statistics": "_SIZES"},
     "votes": {"messages.digests": "WHOLE_BYTES_MAX"},
+    "watchdog": {"runtime.interrupts": "WAIT_FACTOR"},
     "wire": {
         "auth.authenticator": "MAC_BYTES",
         "messages.codec": "ATTACHMENTS_MAX",

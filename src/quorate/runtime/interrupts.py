@@ -7,6 +7,9 @@ the GIL from the thread, as a regular expression does. The timer's handler then 
 The replica then replaces its process (GUARD-8). If a call does not react, as in C code, the heartbeat of the samples
 ends, and a native thread replaces the process in the middle of the turn.
 
+A call that sleeps or blocks uses no CPU time, so each sample also counts for a part of the interval. A paused machine
+takes no samples, and is charged nothing.
+
 The samples also add up each key's operations and timers in a batch (STUCK-8). Those are not interrupted: the core ends
 the batch after the running one.
 """
@@ -46,17 +49,33 @@ _LIBRARIES: Final = sys.stdlib_module_names | {"sortedcontainers"}
 """The packages in which Quorate's own services keep data."""
 _SHORTEST_SECONDS: Final = 0.05
 """Minimum duration of an interrupted call. The native core looks for an interruption only after a slow batch."""
+WAIT_FACTOR: Final = 10
+"""A call may wait for so many times `call_cpu_ms`."""
 _RETRY_SECONDS: Final = 0.005
 """Interval between attempts to end a call, which may be in Quorate's code or may catch the exception."""
 
 
+class Clocks(NamedTuple):
+    """The process's clocks at a sample, in seconds."""
+
+    wall: float
+    cpu: float
+    used: float = 0.0
+    """The time that counts towards `call_cpu_ms`."""
+
+    def advanced(self, wall: float, cpu: float, interval: float) -> Clocks:
+        """Return the clocks at the next sample, which was due after *interval*."""
+        waited = min(wall - self.wall, 2 * interval)
+        return Clocks(wall, cpu, self.used + max(cpu - self.cpu, waited / WAIT_FACTOR))
+
+
 class _Sample(NamedTuple):
-    """A running call, and the wall and CPU clocks when it was first seen."""
+    """A running call, and the clocks when it was first seen."""
 
     call: Call | Present | None
     position: int
     wall: float
-    cpu: float
+    used: float
 
 
 class Interrupts:
@@ -70,9 +89,10 @@ class Interrupts:
         self._limit = core.settings.call_cpu_ms / 1000 or float("inf")
         self.interval: Final = min(LOOK_SECONDS, max(self._limit / 4, _SHORTEST_SECONDS))
         self._timer_seconds: Final = 4 * self.interval + 0.5
+        self._clocks = Clocks(0.0, 0.0)
         self._sample = _Sample(None, NOWHERE, 0.0, 0.0)
         self._shares: Counter[bytes] = Counter()
-        """The milliseconds of CPU time that each key has used in `_shared_batch`."""
+        """The milliseconds that each key has used in `_shared_batch`."""
         self._shared_batch: Batch | None = None
         self._shared_until = 0.0
         self._watchdog: Watchdog | None = None
@@ -104,6 +124,7 @@ class Interrupts:
         """Take a sample from the watchdog thread."""
         signal.setitimer(signal.ITIMER_VIRTUAL, self._timer_seconds, self.interval)
         if self._take_sample() is not None:
+            signal.siginterrupt(signal.SIGVTALRM, True)  # only now, as a healthy call's C code may not expect EINTR
             signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGVTALRM)  # the call may be asleep
 
     def _on_stop(self, previous: object, number: int, frame: FrameType | None) -> None:
@@ -126,7 +147,8 @@ class Interrupts:
         """Return why the running call must end, or None. Whatever it returns after that is discarded."""
         call, sample = self._service.present, self._sample
         times = os.times()  # inside a method, the clocks of `time` give the agreed time
-        now = _Sample(call, self._attempts.position[0], times.elapsed, times.user + times.system)
+        clocks = self._clocks = self._clocks.advanced(times.elapsed, times.user + times.system, self.interval)
+        now = _Sample(call, self._attempts.position[0], clocks.wall, clocks.used)
         self._charge_share(now)
         if call is None or call is not sample.call or now.position != sample.position:
             self._sample = now
@@ -136,7 +158,7 @@ class Interrupts:
         if lasted < _SHORTEST_SECONDS:
             return None
         cause = "the replica is stopping" if self.is_stopping and lasted >= LOOK_SECONDS / 2 else None
-        used = now.cpu - sample.cpu
+        used = now.used - sample.used
         is_late = used >= self._limit
         if not (isinstance(call, Call) and call.method == "query"):
             return self._interrupt_batch(call, now.position, cause, used)
@@ -149,8 +171,8 @@ class Interrupts:
         if (batch := self._attempts.present) != self._shared_batch or self._core.guard.interruption is not None:
             self._shared_batch, self._shares = batch, Counter()
         elif client := self._client_of(now.call):
-            self._shares[client] += round(1000 * (now.cpu - self._shared_until))
-        self._shared_until = now.cpu
+            self._shares[client] += round(1000 * (now.used - self._shared_until))
+        self._shared_until = now.used
 
     def _client_of(self, call: Call | Present | None) -> bytes:
         """The key of a running operation or timer. It is empty for any other call."""
@@ -193,7 +215,7 @@ class Interrupts:
 
     @property
     def _too_long(self) -> str:
-        return f"it exceeded call_cpu_ms of {self._core.settings.call_cpu_ms}"
+        return f"it exceeded call_cpu_ms of {self._core.settings.call_cpu_ms}, or waited {WAIT_FACTOR} times as long"
 
 
 def _is_in_user_code(frame: FrameType | None) -> bool:
