@@ -121,4 +121,5 @@ READERS_WITHOUT_SCRIPTS: Final = 7  # Redis denies scripts to each new read-only
 EXTENDED_OUTCOMES: Final = 7  # an idempotency key without `keep` lasts 30 days, as far as its client has room
 WORD_ERRORS: Final = 7  # a word that fits neither as JSON nor as text gets the error of its JSON value
 ONE_CALL_BEHIND_DROP: Final = 7  # in the rest of that batch, each key gets one call and one timer
+FILLERS_WITHOUT_TICK: Final = 7  # the batches that fill a checkpoint interval fire no timers
 CONSUMER_ATTEMPTS: Final = 7  # a stream's consumer is created and seen when it tries to read or claim

@@ -10,6 +10,7 @@ import pytest
 from quorate.config import Settings
 from quorate.core.access import AccessTable
 from quorate.core.log import open_batch
+from quorate.core.normal_case import fill_interval
 from quorate.core.ports import Context
 from quorate.core.tables import GENESIS_SEED, ReplicatedTables
 from quorate.messages.codec import encode_batch
@@ -102,6 +103,20 @@ def test_time_2_the_primary_orders_a_tick_when_the_service_waits_for_the_time() 
     assert len(first) == 1
     assert first[0].time >= group.wall - 200_000
     assert [group.core(number).last_executed for number in range(4)] == [2] * 4
+
+
+@pytest.mark.parametrize(("state_format", "ticks"), [(6, 7), (7, 1)])
+def test_cp_6_a_backlog_of_timers_does_not_run_in_the_batches_that_fill_an_interval(state_format, ticks) -> None:
+    group = Group(4, Settings(checkpoint_interval=8), state_format=state_format)
+    group.open_session()
+    group.advance(100)
+    seen: list[int] = []
+    group.services[1].next_deadline = lambda: 0
+    group.services[1].tick = lambda context: seen.append(context.sequence_number)
+    fill_interval(group.core(0))
+    group.settle(0)
+    group.run()
+    assert (group.core(1).last_executed, len(seen)) == (8, ticks)
 
 
 def test_time_2_a_tick_comes_before_the_batch_that_passes_the_deadline() -> None:

@@ -26,7 +26,7 @@ from quorate.core.effects import CloseLinks
 from quorate.core.guard import raise_if_interrupted, raise_local_failure
 from quorate.core.log import OpenBatch, Phase
 from quorate.core.meter import REQUEST
-from quorate.core.normal_case import answer_executed
+from quorate.core.normal_case import answer_executed, is_filler
 from quorate.core.ports import Context
 from quorate.core.replay import OtherResults
 from quorate.core.replies import send_reply
@@ -253,11 +253,13 @@ def run_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
 
 def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[ExecutedRequest]:
     """Advance the agreed time and the seed, run the service's tick if it is due, then run each request."""
+    # CP-6: with a backlog of slow timers, each filler would fire some while all clients wait.
+    has_tick = core.tables.state_format < features.FILLERS_WITHOUT_TICK or not is_filler(batch, core.tables.time)
     core.tables.advance(batch.time, sequence_number, batch.digest)
     stuck.forget_undone(core, sequence_number)
     core.reads.promised = max(core.reads.promised, sequence_number)
     deadline = guard.next_deadline(core)
-    is_due = deadline is not None and deadline <= core.tables.time
+    is_due = has_tick and deadline is not None and deadline <= core.tables.time
     was_written = core.awaits.tracker.was_written
     was_written[0] = core.hooks.read_tracker is None and (is_due or bool(batch.requests))  # nobody would say so
     if is_due:

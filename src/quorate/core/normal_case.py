@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate import features
 from quorate.core import admission, large_requests
 from quorate.core.agreed_time import is_doubtful
 from quorate.core.context import MILLISECOND, Core
@@ -101,10 +102,16 @@ def fill_interval(core: Core) -> None:
         propose_batch(core, [])
 
 
+def is_filler(batch: OpenBatch, agreed_time: int) -> bool:
+    """CP-6: whether a batch looks like one of `fill_interval`. These share one proposed time, which the agreed time
+    passes by a microsecond with each (TIME-1)."""
+    return not batch.requests and 0 <= agreed_time - batch.time < 2 * FILL_MAX
+
+
 def must_end_interval(core: Core) -> bool:
     """CP-6: whether this is the primary, and a restart would repeat `call_cpu_ms` of work. It reads nothing that the
     native core changes."""
-    limit = core.settings.call_cpu_ms
+    limit = core.settings.call_cpu_ms if core.tables.state_format >= features.FILLERS_WITHOUT_TICK else 0
     is_long = limit > 0 and core.meter.interval_work >= max(limit, INTERVAL_WORK_MIN_MS) * MILLISECOND
     return is_long and core.is_primary and not core.may_have_lost_proposals and not core.guard.must_restart()
 
