@@ -3,6 +3,8 @@
 //! That is only a crash. The next process finds the call in the file of `runtime.disk.attempts`, and reports it.
 
 use std::ffi::{c_char, c_int, CString};
+use std::fs::File;
+use std::io::Read;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::{channel, RecvTimeoutError, Sender};
 use std::sync::{Mutex, PoisonError};
@@ -52,9 +54,10 @@ impl Watchdog {
             let (mut seen, mut since, mut waited) = (None, 0, 0);
             while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 let (call, now) = (running_call(&file), clocks::cpu());
-                waited += INTERVAL.as_micros() as i64; // no clock is read, as a paused machine is no reason
                 if seen.replace((call, cell(HEARTBEAT))) != seen {
                     (since, waited) = (now, 0);
+                } else if call.is_some() && !is_main_thread_runnable() {
+                    waited += INTERVAL.as_micros() as i64; // no clock is read, as a paused machine is no reason
                 }
                 let Some(Running { is_replay, .. }) = call else { continue };
                 let overdue = (now - since - grace).max((waited - grace).div_euclid(WAIT_FACTOR));
@@ -74,6 +77,13 @@ impl Watchdog {
     fn stop(&self) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
+}
+
+/// `system.is_main_thread_runnable`, without Python's lock or an allocation.
+fn is_main_thread_runnable() -> bool {
+    let mut stat = [0; 64];
+    let _ = File::open("/proc/self/stat").and_then(|mut file| file.read(&mut stat));
+    stat.rsplit(|&byte| byte == b')').next().is_some_and(|rest| rest.starts_with(b" R"))
 }
 
 /// Python's own handler only sets a flag for the interpreter, which `exec` would lose.

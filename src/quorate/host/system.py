@@ -68,6 +68,18 @@ def boot_id() -> bytes | None:
         return None
 
 
+def is_main_thread_runnable() -> bool:
+    """Whether the main thread is running or waits for a processor. False if the system does not say."""
+    try:
+        descriptor = os.open("/proc/self/stat", os.O_RDONLY)  # each call may wait for the GIL, so `open` has too many
+        try:
+            return os.read(descriptor, 64).rpartition(b") ")[2].startswith(b"R")
+        finally:
+            os.close(descriptor)
+    except OSError:
+        return False
+
+
 def lock_file(descriptor: int) -> None:
     """Wait for an exclusive lock, which lasts until the file is closed."""
     fcntl.flock(descriptor, fcntl.LOCK_EX)

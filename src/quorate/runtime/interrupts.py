@@ -7,8 +7,8 @@ the GIL from the thread, as a regular expression does. The timer's handler then 
 The replica then replaces its process (GUARD-8). If a call does not react, as in C code, the heartbeat of the samples
 ends, and a native thread replaces the process in the middle of the turn.
 
-A call that sleeps or blocks uses no CPU time, so each sample also counts for a part of the interval. A paused machine
-takes no samples, and is charged nothing.
+A call that sleeps or blocks uses no CPU time, so each sample that finds it asleep counts for a part of the interval. A
+paused machine takes no samples, and on an overloaded one the call is not asleep.
 
 The samples also add up each key's operations and timers in a batch (STUCK-8). Those are not interrupted: the core ends
 the batch after the running one.
@@ -34,6 +34,7 @@ from quorate.core import stuck
 from quorate.core.context import Core
 from quorate.core.guard import Interruption
 from quorate.errors import ConfigurationError
+from quorate.host import system
 from quorate.messages.skips import NOWHERE, covers, share_of
 from quorate.runtime.disk.attempts import Executing
 from quorate.runtime.disk.skipped import Batch
@@ -63,9 +64,9 @@ class Clocks(NamedTuple):
     used: float = 0.0
     """The time that counts towards `call_cpu_ms`."""
 
-    def advanced(self, wall: float, cpu: float, interval: float) -> Clocks:
-        """Return the clocks at the next sample, which was due after *interval*."""
-        waited = min(wall - self.wall, 2 * interval)
+    def advanced(self, wall: float, cpu: float, waited_max: float) -> Clocks:
+        """Return the clocks at the next sample. At most *waited_max* of the time since this one counts as waiting."""
+        waited = min(wall - self.wall, waited_max)
         return Clocks(wall, cpu, self.used + max(cpu - self.cpu, waited / WAIT_FACTOR))
 
 
@@ -123,7 +124,8 @@ class Interrupts:
     def look(self) -> None:
         """Take a sample from the watchdog thread."""
         signal.setitimer(signal.ITIMER_VIRTUAL, self._timer_seconds, self.interval)
-        if self._take_sample() is not None:
+        is_asleep = self._service.present is not None and not system.is_main_thread_runnable()
+        if self._take_sample(2 * self.interval if is_asleep else 0.0) is not None:
             signal.siginterrupt(signal.SIGVTALRM, True)  # only now, as a healthy call's C code may not expect EINTR
             signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGVTALRM)  # the call may be asleep
 
@@ -138,16 +140,16 @@ class Interrupts:
             if _is_in_user_code(frame):
                 raise Interrupted(cause)
 
-    def _take_sample(self) -> str | None:
-        if (cause := self._why_to_end()) is None:
+    def _take_sample(self, waited_max: float = 0.0) -> str | None:
+        if (cause := self._why_to_end(waited_max)) is None:
             self._attempts.watchdog_cells[0] += 1
         return cause
 
-    def _why_to_end(self) -> str | None:
+    def _why_to_end(self, waited_max: float) -> str | None:
         """Return why the running call must end, or None. Whatever it returns after that is discarded."""
         call, sample = self._service.present, self._sample
         times = os.times()  # inside a method, the clocks of `time` give the agreed time
-        clocks = self._clocks = self._clocks.advanced(times.elapsed, times.user + times.system, self.interval)
+        clocks = self._clocks = self._clocks.advanced(times.elapsed, times.user + times.system, waited_max)
         now = _Sample(call, self._attempts.position[0], clocks.wall, clocks.used)
         self._charge_share(now)
         if call is None or call is not sample.call or now.position != sample.position:
