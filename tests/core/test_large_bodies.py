@@ -20,6 +20,7 @@ from quorate.messages.codec import batch_bytes, encode_batch
 from quorate.messages.protocol import Batch, Commit, PrePrepare
 from support.core.compiled import BOTH_RULES, compiled_rules
 from support.core.group import Group, total_of
+from support.core.hand_over import step_down
 from support.needs import needs_native
 
 BODY = 10_000
@@ -68,6 +69,23 @@ def test_cp_6_a_checkpoint_comes_after_so_many_bytes(rules) -> None:
         assert log.low_watermark == timestamp // 4 * 16
         assert sum(map(log.body_bytes, log.slots.values())) < SETTINGS.checkpoint_bytes
     assert totals(group) == [13] * 4
+
+
+@BOTH_RULES
+@pytest.mark.parametrize("interval", [16, FILL_MAX + 10])
+def test_cp_7_a_stopping_primary_orders_a_checkpoint_and_nothing_after_it(rules, interval: int) -> None:
+    group = Group(settings=replace(SETTINGS, checkpoint_interval=interval), rules=rules)
+    session = group.open_session()
+    write(group, session, 1, 1)
+    group.replicas[0].close_interval()
+    group.settle(0)
+    write(group, session, 2, 1)
+    group.advance(20)
+    assert {(group.core(one).log.low_watermark, group.core(one).last_run) for one in range(4)} == {(interval, interval)}
+    assert totals(group) == [1] * 4
+    step_down(group, 0)
+    group.advance(20)
+    assert totals(group) == [2] * 4
 
 
 @BOTH_RULES

@@ -181,6 +181,14 @@ class RunningCluster:
         self._read_to_the_end()
         return code
 
+    def end_without_checkpoint(self) -> None:
+        """Stop the replicas in order, but with two signals, so that they have batches to replay."""
+        for number in (signal.SIGSTOP, signal.SIGINT, signal.SIGTERM, signal.SIGCONT):
+            for pid in self.pids().values():
+                os.kill(pid, number)
+        eventually(lambda: not any(map(is_alive, self.pids().values())), "the end of the replicas")
+        self.destroy()
+
     def destroy(self) -> None:
         """End everything, by force where it does not go otherwise."""
         if self.process.poll() is None:

@@ -8,6 +8,7 @@ from quorate import features
 from quorate.admin.standing import ClusterStatus, in_time, standing_of
 from quorate.admin.ui import UI, NotConfirmed
 from quorate.admin.versions import needs_approvals
+from quorate.backup.live import pass_checkpoint
 from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.messages.access import STATE_FORMAT
@@ -39,6 +40,16 @@ async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | Non
             f"no quorum of replicas answered within {timeout:g} seconds; repeating the command "
             "does no harm, and tells whether the format was raised"
         ) from None
+
+
+async def end_at_checkpoint(client: AsyncClient, timeout: float, ui: UI) -> None:
+    """Order a checkpoint, so that no restart replays calls from before an upgrade. A failure is only a warning."""
+    loop = asyncio.get_running_loop()
+    try:
+        async with asyncio.timeout(timeout) as limit:
+            await pass_checkpoint(client, lambda _: limit.reschedule(loop.time() + timeout))
+    except (TimeoutError, RequestFailed):
+        ui.warn("no checkpoint followed, so a restart may replay earlier calls: repeat the command as an administrator")
 
 
 class _Unattended(UI):

@@ -83,6 +83,17 @@ class Result(NamedTuple):
     """The batches whose results in the backed-up state differ from those that clients were told."""
 
 
+async def pass_checkpoint(client: AsyncClient, advance: Callable[[str], None]) -> int:
+    """Submit no-ops up to the next checkpoint, and return its number. It covers all acknowledged operations."""
+    interval = client.configuration.settings.checkpoint_interval
+    number = await client.access.mark()
+    lowest = -(-number // interval) * interval
+    while number < lowest:
+        advance(f"waiting for a checkpoint, at {number:,} of {lowest:,}")
+        number = await client.access.mark()
+    return lowest
+
+
 class LiveBackup:
     """Makes one backup."""
 
@@ -120,7 +131,7 @@ class LiveBackup:
         """Write the backup to *file*, which is empty. With *as_it_is*, use the current stable checkpoint: the cluster
         need not order anything, and the latest operations may not be in it. Raises RequestFailed."""
         async with self._patiently():
-            lowest = 1 if as_it_is else await self._pass_checkpoint()
+            lowest = 1 if as_it_is else await pass_checkpoint(self._client, self._advance)
             while True:
                 offer = await self._survey(lowest)
                 written = await self._fetch(offer, file)
@@ -143,7 +154,7 @@ class LiveBackup:
         self, write: _Write, discard: Callable[[], None], earlier: Callable[[Path], bytes] = lambda path: b""
     ) -> Offer:
         """Pass the nodes of a new checkpoint to *write*. If it is lost meanwhile, call *discard* and begin again."""
-        lowest = await self._pass_checkpoint()
+        lowest = await pass_checkpoint(self._client, self._advance)
         while True:
             offer = await self._survey(lowest)
             if await self._gather(offer, Gathering(offer.service_digest, earlier), write):
@@ -167,16 +178,6 @@ class LiveBackup:
         assert self._watch is not None
         self._watch.reschedule(asyncio.get_running_loop().time() + self._patience)
         self._tell(Progress(what, self._nodes, written))
-
-    async def _pass_checkpoint(self) -> int:
-        """Submit no-ops up to the next checkpoint, and return its number. It covers all acknowledged operations."""
-        interval = self._configuration.settings.checkpoint_interval
-        number = await self._client.access.mark()
-        lowest = -(-number // interval) * interval
-        while number < lowest:
-            self._advance(f"waiting for a checkpoint, at {number:,} of {lowest:,}")
-            number = await self._client.access.mark()
-        return lowest
 
     # ------------------------------------------------------------------------------------- what is held
 

@@ -10,7 +10,7 @@ import click
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.standing import in_time
-from quorate.admin.state_format import raise_format
+from quorate.admin.state_format import end_at_checkpoint, raise_format
 from quorate.admin.versions import Switched, accept_losses, difference, preview, switch
 from quorate.backup.classes import has_versions
 from quorate.cli.common.directory import (
@@ -119,7 +119,9 @@ def _switch(directory: Path, module: str, timeout: float, as_json: bool, yes: bo
 
     async def run() -> Switched:
         async with connect(directory, timeout) as client:
-            return await switch(client, module, timeout, show)
+            switched = await switch(client, module, timeout, show)
+            await end_at_checkpoint(client, timeout, Terminal(as_json, yes))
+            return switched
 
     switched = asyncio.run(run())
     if as_json:
@@ -137,4 +139,6 @@ def _switch(directory: Path, module: str, timeout: float, as_json: bool, yes: bo
 
 async def _upgrade(directory: Path, timeout: float, terminal: Terminal) -> int | None:
     async with connect(directory, timeout) as client:
-        return await raise_format(client, timeout, terminal)
+        number = await raise_format(client, timeout, terminal)
+        await end_at_checkpoint(client, timeout, terminal)
+        return number

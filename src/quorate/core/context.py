@@ -153,6 +153,8 @@ class Core:
         self.next_sequence_number = 1
         """The number that the primary gives to its next batch."""
         self.interval = Interval()
+        self.is_stopping = False
+        """Whether this replica is about to stop, so that as primary it only fills the interval (CP-7)."""
         self.checkpoint_bytes = self.settings.checkpoint_bytes
         """The effective `checkpoint_bytes`: less than the setting if the disk is too small (SPACE-4)."""
         self.checkpoint_seen_at = 0
@@ -253,8 +255,8 @@ class Core:
 
     @property
     def is_changing_members(self) -> bool:
-        """Whether a membership change or STUCK-6 is in progress. The native core leaves everything to Python then."""
-        return self.log.border is not None or self.needed_checkpoint > self.last_executed
+        """Whether a membership change, STUCK-6 or CP-7 is in progress. The native core leaves all to Python then."""
+        return self.log.border is not None or self.needed_checkpoint > self.last_executed or self.is_stopping
 
     @property
     def last_run(self) -> int:

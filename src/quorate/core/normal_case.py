@@ -124,6 +124,16 @@ def end_interval(core: Core) -> None:
         fill_interval(core)
 
 
+def close_interval(core: Core) -> bool:
+    """CP-7: fill the interval if this is a stopping primary whose proposals are executed. Return whether it proposed.
+
+    It proposes nothing else, or timers and clients would leave new batches to replay."""
+    first = core.next_sequence_number
+    if core.is_stopping and core.is_primary and first == core.last_executed + 1 and not core.may_have_lost_proposals:
+        fill_interval(core)
+    return core.next_sequence_number > first
+
+
 def has_room(core: Core) -> bool:
     """Whether the primary may propose another batch now."""
     due = next_proposal_at(core)
@@ -136,7 +146,7 @@ def next_proposal_at(core: Core) -> int | None:
     It may at once while fewer than `batches_in_flight` are in progress. Batches from `fill_interval` are not counted,
     or the primary would seem slow to backups (TIMER-5). LINK-12: on long links further ones follow, evenly spaced.
     """
-    if core.may_have_lost_proposals or not core.log.in_window(core.next_sequence_number):
+    if core.is_stopping or core.may_have_lost_proposals or not core.log.in_window(core.next_sequence_number):
         return None
     filling = max(0, core.interval.filled_until - max(core.interval.filled_after, core.last_executed))
     excess = core.next_sequence_number - 1 - core.last_executed - filling - core.settings.batches_in_flight

@@ -222,6 +222,10 @@ class Replica:
         core.now, core.wall = now, wall
         hand_over.step_down(core)
 
+    def close_interval(self) -> None:
+        """From now on, propose only empty batches up to the next checkpoint (CP-7). Call `settle` afterwards."""
+        self.core.is_stopping = True
+
     def refusal_to_step_down(self, message: protocol.StepDown) -> protocol.StepDownRefusal | None:
         """Return why a client may not have this replica `step_down`, or None if it may (VC-10)."""
         return hand_over.refusal_to_step_down(self.core, message)
@@ -367,6 +371,8 @@ def take_part(core: Core) -> None:
         view_change.start(core, core.view + 1, reason)
         conclude(core)
     if order_tick(core):
+        conclude(core)
+    while not core.guard.must_restart() and normal_case.close_interval(core):
         conclude(core)
     if checkpoints.hash_some(core):
         conclude(core)

@@ -13,7 +13,7 @@ from typing import Any, Final
 from quorate.host.own_command import own_command
 from quorate.local.parent import environment_of_child
 
-STOP_SECONDS: Final = 5.0
+STOP_SECONDS: Final = 10.0
 """Grace period between SIGTERM and SIGKILL."""
 
 

@@ -51,7 +51,7 @@ from quorate.runtime.memory import drop_state, settle_memory
 from quorate.runtime.moving import keep_trying, keeps_service, probe_unconnected, tell_settings
 from quorate.runtime.ports import SystemClock
 from quorate.runtime.schedule import Schedule, may_be_spared
-from quorate.runtime.stopping import Stopping
+from quorate.runtime.stopping import Stopping, what_is_left
 from quorate.runtime.version_fetcher import VersionFetcher
 
 _RECOVERS: Final = "it takes part again once the others have executed its request, and a window of others after that"
@@ -141,7 +141,7 @@ async def _stop(assembly: Assembly, restart: Restart | None) -> None:
         return
     if assembly.found.keeper is not None and not assembly.replica.core.guard.must_restart():
         await assembly.recorder.save(assembly.telemetry)
-    assembly.telemetry.say(logging.INFO, "stopped")
+    assembly.telemetry.say(logging.INFO, "stopped", what_is_left(assembly.replica.core))
 
 
 async def _successor_of(

@@ -206,7 +206,9 @@ def test_disk_7_a_class_that_returns_the_same_and_stores_something_else_is_notic
     Path("fees.txt").write_text("0 0")
     cluster = up("bank")
     assert call("deposit(100, 0)", "deposit(100, 1)", "get()") == 200
-    cluster.end()
+    for number in range(4):
+        cluster.kill_replica(number)
+    cluster.destroy()
 
     Path("fees.txt").write_text("0 2")
     assert helpers.quorate("backup", "c/replica-0", "c/replica-1", "file").returncode == 0

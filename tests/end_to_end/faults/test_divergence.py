@@ -232,7 +232,7 @@ def test_a_call_that_differs_only_after_a_restart_is_named_and_keeps_its_value(s
     call(shop := cluster.directory, "issue_receipt")
     call(shop, "sell")
     stored = ask(shop, "objects", "show", "Event", "concert")
-    cluster.end()
+    cluster.end_without_checkpoint()
     cluster = start_cluster(directory=shop).wait_until_up()
     line = cluster.line(r"`Event.issue_receipt` on `concert` \(sequence number \d+\) had other results")[0]
     assert line in ask(shop, "repair", code=1)

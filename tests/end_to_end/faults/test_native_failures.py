@@ -100,8 +100,8 @@ def test_an_exception_hands_over_at_each_start(tmp_path, monkeypatch, helpers):
         assert client.invoke(b"INCR n", 60) == b":1\r\n"
         assert client.invoke(b"overflow", 60) == b"+OK\r\n"
         helpers.eventually(lambda: in_python(helpers, tmp_path / "cluster", "OverflowError"), "Python", 40)
-        process.terminate()
-        assert process.wait(60) == 0
+        process.kill()  # a stop would end at a checkpoint
+        process.wait(60)
         process = helpers.quorate_in_background("replica", str(folder.replica(0)))
         helpers.eventually(lambda: in_python(helpers, tmp_path / "cluster", "OverflowError"), "Python again", 60)
         assert client.invoke(b"INCR n", 60) == b":2\r\n"

@@ -90,7 +90,7 @@ def test_an_edit_is_reported_and_a_replica_on_its_own_logs_no_replay(start_clust
     plan = json.loads(subprocess.check_output([*command, "--dry-run", "--json"]))
     assert plan["changes"] == ["Event.sold: field added (int)"]
     assert "Event.upgarde" in plan["warnings"][0]
-    cluster.end()
+    cluster.end_without_checkpoint()
 
     command = [sys.executable, "-m", "quorate", "replica", str(cluster.directory / "replica-0"), "--log-format", "json"]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as replica:

@@ -298,6 +298,18 @@ def test_classes_whose_code_is_read_only(operator: Operator, tmp_path: Path) -> 
     assert "199" in operator.run("python -B use.py")
 
 
+SWITCH = """
+import asyncio, quorate
+from quorate.admin.versions import switch
+
+async def upgrade_without_a_checkpoint():
+    async with quorate.connect("shop", wait_seconds=60) as client:
+        await switch(client, "bank", 60, lambda plan: False)
+
+asyncio.run(upgrade_without_a_checkpoint())
+"""
+
+
 def test_a_version_that_only_the_batches_name(operator: Operator, tmp_path: Path) -> None:
     """It was staged on the replica's machine, and the backup is made on another one."""
     operator.replica_count = 1
@@ -309,7 +321,8 @@ def test_a_version_that_only_the_batches_name(operator: Operator, tmp_path: Path
     operator.start("shop/")
     operator.wait_for("app")
     (tmp_path / "bank.py").write_text(WITH_A_FEE)
-    operator.run("quorate stage bank && quorate upgrade shop bank && python -B use.py")
+    (tmp_path / "switch.py").write_text(SWITCH)
+    operator.run("quorate stage bank && python -B switch.py && python -B use.py")
     operator.kill()
 
     operator.run("rm -r shop/replica-0/versions")  # as a folder of release 0.4.0

@@ -27,7 +27,7 @@ RESULTS_FILE: Final = "results"
 SYNC_SECONDS: Final = 1.0
 _REMEDY: Final = (
     "If only this replica says so, it fetches the state of the others. If all do, nothing is lost. If you have "
-    "changed them, start them as they were, and run `quorate backup` first, so that nothing is left to replay. "
+    "changed them, start them as they were, and stop all at once with SIGTERM, so that nothing is left to replay. "
     "Otherwise, or to accept the new results, run `quorate repair DIR`"
 )
 
