@@ -12,6 +12,7 @@ from typing import BinaryIO, Final, NamedTuple, TypeVar
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.standing import in_time
+from quorate.admin.ui import UI
 from quorate.admin.versions import pin_version
 from quorate.auth.keyfile import PassphraseSource
 from quorate.auth.keys import KeyPair
@@ -30,6 +31,7 @@ from quorate.folders.folder import client_folder_of
 from quorate.host.writing import put_in_place
 from quorate.monitor.survey import class_versions_of
 from quorate.objects.code.archive import file_name
+from quorate.objects.code.libraries import other_releases
 
 _VERSION_SECONDS: Final = 2.0
 _Made = TypeVar("_Made")
@@ -123,14 +125,15 @@ class Backups:
     async def _supplement(self, client: AsyncClient, archived: Collection[str]) -> Supplement:
         configuration, own = self.anchor.configuration, client_folder_of(self._directory).resolve()
         first_version = None  # the state names no version before the first call
+        libraries: dict[str, str] = {}
         if has_versions(configuration.service):
-            first_version, stored = await class_versions_of(client, _VERSION_SECONDS)
+            first_version, stored, libraries = await class_versions_of(client, _VERSION_SECONDS)
             await self._fetch(client, (version for version in stored if version not in archived))
             # Replicas of 0.5 serve no sources, so this machine's files fill in.
             members = [own, *(own.parent / configuration.name_of(one) for one in range(configuration.replica_count))]
             self._sources = {file_name(one): one for one in sources_of(configuration.service, members)} | self._sources
         sources = sorted(source for name, source in self._sources.items() if Path(name).stem not in archived)
-        return Supplement(None, tuple(sources), first_version, authorities_in(own, configuration))
+        return Supplement(None, tuple(sources), first_version, authorities_in(own, configuration), libraries)
 
     async def _run(
         self, out: BinaryIO, make: Callable[[AsyncClient, _Beside], Awaitable[_Made]], archived: Collection[str] = ()
@@ -157,3 +160,9 @@ async def until_settled(client: AsyncClient, attempt: Callable[[], Awaitable[_Ma
             return making.result()
         making.cancel()
         await asyncio.gather(making, return_exceptions=True)
+
+
+def warn_of_libraries(reader: BackupReader, ui: UI) -> None:
+    """Name the libraries that this machine has in another release, before an import or a replay fails for that."""
+    if others := other_releases(reader.supplement.libraries):
+        ui.warn(f"the replicas ran {others}; calls may have other results here")

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from quorate.admin import founding
+from quorate.admin.backups import warn_of_libraries
 from quorate.admin.ui import UI
 from quorate.auth.chain import follow
 from quorate.backup.certificate import fingerprint
@@ -159,6 +160,7 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
         raise ConfigurationError(f"{folder} is restored already: start it. Restoring it again would erase its votes")
     with hold_folder(folder):
         reader = read_header(backup, new.cluster_id, beginning.source)
+        warn_of_libraries(reader, ui)
         # If this folder does not know the backup's members, the endorsers vouch for them.
         knows_them = old is not None and vouches_for(old, reader.configuration)
         anchor = anchor_of(reader, folder if knows_them else None, beginning.source)

@@ -23,6 +23,7 @@ from zlib import crc32
 
 import msgspec
 
+from quorate import features
 from quorate.auth.keys import KeyPair
 from quorate.backup.supplement import Signed, Supplement, sign, statement
 from quorate.config import ClusterConfiguration
@@ -94,6 +95,8 @@ class BackupWriter:
         self._hash = sha256()
         self.written = 0
         encoded = _encode(description)
+        if supplement is not None and self.format == FORMAT and tables.state_format < features.LIBRARIES_IN_BACKUPS:
+            supplement = msgspec.structs.replace(supplement, libraries={})
         version = 1 if supplement is None and self.format == FORMAT else self.format
         header = HEADER.pack(self.magic, 0, version, len(encoded))
         checksum = crc32(header + encoded).to_bytes(4, "big")

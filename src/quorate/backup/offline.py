@@ -38,10 +38,12 @@ from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, StableRecord
 from quorate.messages.skips import Skip, merged
 from quorate.objects.engine.service import ObjectsService
+from quorate.persistence.conditions import read_conditions
 from quorate.persistence.state import StateLog
 from quorate.persistence.votes import VOTES_FILE
 from quorate.runtime.disk.attempts import DEATHS_MAX, read_notes
 from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
+from quorate.runtime.disk.environment import libraries_in
 from quorate.runtime.disk.old_copy import read_old_copy
 from quorate.runtime.disk.replay_conditions import first_version_of
 from quorate.runtime.disk.results_file import RESULTS_FILE
@@ -365,7 +367,10 @@ def _supplement(tail: Tail, owner: _Kept, kept: Sequence[_Kept], remarks: list[s
     sources = classes.sources_of(configuration.service, (one.replica.path for one in kept))
     # Without a dealer each member signs its own copy of the authority.
     authority = _usual(AUTHORITY_FILE, authorities, remarks if configuration.has_dealer else [])
-    return Supplement(tail, sources, first_version, authority)
+    conditions = read_conditions(storage_of(owner.replica), owner_of(owner.replica))
+    # The last period may be that of a start with other libraries, which the replay check has stopped.
+    periods = [one for one in conditions.periods if one.since <= max(owner.executed, 1)] if conditions else []
+    return Supplement(tail, sources, first_version, authority, libraries_in(periods[-1]) if periods else {})
 
 
 def _write(

@@ -34,7 +34,7 @@ class Tail(Struct, frozen=True, forbid_unknown_fields=True):
     """Each replica's ring of result checksums (DISK-7)."""
 
 
-class Supplement(Struct, frozen=True, forbid_unknown_fields=True):
+class Supplement(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The uncertified part of a backup: later batches, class sources and CA certificates."""
 
     tail: Tail | None = None
@@ -45,6 +45,8 @@ class Supplement(Struct, frozen=True, forbid_unknown_fields=True):
     """The class version to use until the state names one."""
     authorities: str = ""
     """The text of `authority.pem`: the CA certificates that the members trusted."""
+    libraries: dict[str, str] = {}
+    """The releases that the replicas ran, by distribution. They are only shown, and decide nothing."""
 
 
 class Signed(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):

@@ -309,8 +309,8 @@ def may_sign(key: bytes, supplement: Supplement, tables: TablesSnapshot) -> bool
 
 
 def without_trust(supplement: Supplement) -> Supplement:
-    """Return the part of a supplement that the certified state vouches for."""
-    return Supplement(sources=classes.covered_by_digests(supplement.sources))
+    """Return the part of a supplement that the certified state vouches for, or that decides nothing."""
+    return Supplement(sources=classes.covered_by_digests(supplement.sources), libraries=supplement.libraries)
 
 
 def _check_supplement(reader: BackupReader, believed: ClusterConfiguration) -> Uncertified | None:

@@ -14,7 +14,7 @@ from rich.progress import Progress, TextColumn
 
 from quorate.admin import refounding
 from quorate.admin.backup_folder import Schedule, add_to_folder
-from quorate.admin.backups import Backups
+from quorate.admin.backups import Backups, warn_of_libraries
 from quorate.admin.newcomers import retiring_former
 from quorate.auth.files import is_empty
 from quorate.backup.certificate import fingerprint
@@ -388,6 +388,7 @@ def _restore_all(
     exists, keys = _target(directory, keys, wanted, options)
     with signals_as_ctrl_c(), open_backup(file) as reader, ExitStack() as stack:
         anchor = anchor_of(reader, keys, wanted)
+        warn_of_libraries(reader, ui)
         if (loss := loss_in(reader, anchor)) is not None:
             ui.confirm(f"Restore it, although {loss}?")
         tell = stack.enter_context(reading_bar("restoring", reader.size, not as_json))
@@ -435,6 +436,7 @@ def _restore_past(
     with signals_as_ctrl_c(), replaying(folder, keys, wanted, has_bar=not as_json) as archive:
         position = position_after(archive.latest()[-1]) if before is None else position_of(archive, before)
         span = span_until(archive, position)
+        warn_of_libraries(archive.header_of(span[-1]), Terminal(as_json))
         restorer = PastRestorer(archive, span, position.number - 1, ask_passphrase)
         if exists:
             with retiring_former(directory):

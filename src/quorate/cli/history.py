@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple, TextIO
 
 import click
 
+from quorate.admin.backups import warn_of_libraries
 from quorate.backup import classes, stored
 from quorate.backup.history.archive import Archive, Span
 from quorate.backup.history.entries import Chronicle, Entry, unproven_entries
@@ -240,6 +241,7 @@ def _list_span(
     archive: Archive, span: Span, after: int, wanted: _Range, query: _Query, seen: _Seen, out: TextIO
 ) -> None:
     """Print the operations after the batch *after*. Where a replay differs, go on from the next stored state."""
+    warn_of_libraries(archive.header_of(span[-1]), Terminal())
 
     def show(part: Part, calls: _Calls) -> None:
         with TemporaryFile("w+", encoding="utf-8") as unproven:

@@ -200,6 +200,8 @@ class Report(Struct, frozen=True, kw_only=True):
     class_version: str | None = None
     lacking_versions: list[str] = []
     """Some of the class versions that the replica is fetching."""
+    libraries: dict[str, str] = {}
+    """The release of each distribution that the classes import, by name."""
     suspended_timers: list[str] = []
     """Some of the methods whose timers wait for another version of the classes."""
     suspended_calls: list[str] = []

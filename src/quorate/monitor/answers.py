@@ -18,7 +18,7 @@ _IN_STATUS: Final = (
     *("checkpoints", "clock_ahead_us", "agreed_time_ahead_us", "stalled_seconds", "recent_view_changes"),
     *("certificate_days", "certificate_refused", "peers", "disk", "disk_alarm", "lag", "lag_seconds", "role"),
     *("busiest_clients", "throttled_messages", "damaged_files", "is_catching_up", "backlog_bytes"),
-    *("duplicates", "forgotten_checkpoint", "lacking_versions"),
+    *("duplicates", "forgotten_checkpoint", "lacking_versions", "libraries"),
 )
 """The part of an answer that `quorate status --json` shows."""
 

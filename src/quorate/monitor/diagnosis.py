@@ -66,6 +66,7 @@ def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
         notes.append(f"{text}, as its calls did not finish: correct them, or run `quorate client resume DIR`")
     notes += [text for _, text in agreed_time(replicas, terms.quorums)]
     notes += [*certificates(replicas), *_versions(replicas, terms.quorums), *full_clients(replicas, terms.quorums)]
+    notes += differing_libraries(replicas)
     return Findings(problems, notes)
 
 
@@ -253,6 +254,15 @@ def _versions(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
     present = format_in_use(replicas, quorums)
     if present is not None and newest > present:
         yield f"all replicas know format {newest} of the state, and use {present}: `quorate upgrade DIR` raises it"
+
+
+def differing_libraries(replicas: Sequence[Replica]) -> Iterator[str]:
+    """Report each library of the classes that runs in several releases."""
+    for name in sorted({name for replica in replicas for name in replica.libraries}):
+        groups = group_by_value({one.id: one.libraries[name] for one in replicas if name in one.libraries})
+        if len(groups) > 1:
+            where = "; ".join(f"{release} at {name_replicas(group)}" for release, group in groups)
+            yield f"the releases of {name} differ: {where}. Their results may too: install one everywhere"
 
 
 def _newest_format(replica: Replica) -> int:

@@ -265,6 +265,7 @@ def _sameness(case: _Case) -> Trial:
         if len(groups := diagnosis.group_by_value(versions)) > 1:
             where = "; ".join(f"{version} at {name_replicas(group)}" for version, group in groups)
             findings.append(Finding("soon", f"the versions of {name} differ: {where}: finish the upgrade"))
+    findings += _all("soon", diagnosis.differing_libraries(case.answering))
     return Trial(case.is_complete, findings)
 
 

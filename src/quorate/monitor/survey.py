@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Final
 
@@ -34,12 +35,14 @@ async def ask_all_uncached(client: AsyncClient, timeout: float) -> list[Answer |
     return await _in_one_configuration(client, lambda: _ask_each(client, timeout, _ask_uncached))
 
 
-async def class_versions_of(client: AsyncClient, timeout: float) -> tuple[str | None, list[str]]:
-    """The version of the replicated classes that f + 1 replicas have in force, or None, and those that f + 1 store."""
+async def class_versions_of(client: AsyncClient, timeout: float) -> tuple[str | None, list[str], dict[str, str]]:
+    """What f + 1 replicas report: the version of the classes in force or None, those stored, and their libraries."""
     answers = [one for one in await ask_all(client, timeout) if isinstance(one, Answer)]
     quorums = quorums_of(client.configuration.replica_count)
     in_force = confirmed([[one.class_version] for one in answers if one.class_version], quorums)
-    return min(in_force, default=None), confirmed([one.class_versions for one in answers], quorums)
+    releases = Counter(release for one in answers for release in one.libraries.items())
+    libraries = dict(sorted(release for release, count in releases.items() if count >= quorums.weak))
+    return min(in_force, default=None), confirmed([one.class_versions for one in answers], quorums), libraries
 
 
 async def _ask_each(client: AsyncClient, timeout: float, ask: _Ask) -> list[Answer | NoAnswer]:

@@ -55,7 +55,9 @@ class Shop:
         with patch.multiple(
             backups,
             connect=lambda folder, timeout: nullcontext(self.client),
-            class_versions_of=AsyncMock(return_value=(getattr(self.group.services[0], "version_in_force", None), [])),
+            class_versions_of=AsyncMock(
+                return_value=(getattr(self.group.services[0], "version_in_force", None), [], {})
+            ),
             load_requester=lambda *_: (key_pair(200), self.group.configuration),
         ):
             words = ("backup", self.keys.parent, self.folder, *(options or ["--incremental"]), "--json")

@@ -26,6 +26,7 @@ from quorate.core.log import OpenBatch
 from quorate.core.ports import Service
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.messages.tree import NodeKind
+from quorate.objects.code.libraries import other_releases
 from quorate.objects.engine.service import ObjectsService
 from quorate.services.loading import load_service
 
@@ -106,8 +107,14 @@ class Playback:
             raise ReplayDiffers(
                 f"{part.path}: its replay does not reach the state that the replicas signed, so results after batch "
                 f"{part.start.number} are unproven: use the versions of Python, Quorate and the libraries that they ran"
+                + self._other_libraries(part)
                 + (f". No replay is needed to restore {_ends_of(part)}" if part.has_state else "")
             )
+
+    def _other_libraries(self, part: Part) -> str:
+        ends = {"beginning": self._span[self._span.index(part) - 1], "end": part}
+        others = {end: other_releases(self._archive.header_of(one).supplement.libraries) for end, one in ends.items()}
+        return "".join(f". At its {end} they had {releases}" for end, releases in others.items() if releases)
 
     def steps(self) -> Iterator[tuple[int, OpenBatch, Skipping]]:
         """Like `batches`, for all increments."""

@@ -62,6 +62,10 @@ class KeptFiles:
         """Return the already loaded user modules that the version's `import` statements name."""
         return [name for name in sys.modules.keys() & self._named if self._is_users_module(name, file_of(name))]
 
+    def foreign_packages(self) -> set[str]:
+        """Return the top-level packages that the version's `import` statements name, except its own."""
+        return {name.partition(".")[0] for name in self._named} - {name.partition(".")[0] for name in self.paths}
+
     def is_users(self, origin: str) -> bool:
         """Whether a file is user code. Libraries are not, even in a virtual environment inside the user's folder."""
         if not origin.endswith(".py") or not (file := Path(origin)).is_relative_to(self.root):

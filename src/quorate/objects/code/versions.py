@@ -23,6 +23,7 @@ from typing import Final
 from quorate.errors import NotReady
 from quorate.objects.code.archive import IMPORTS, NO_IMPORTS, Archive, folder_of, version_of
 from quorate.objects.code.kept_files import KeptFiles
+from quorate.objects.code.libraries import note_imports
 from quorate.objects.code.modules import Modules, taken_names
 from quorate.objects.code.sources import is_whole, root_of, whole_source
 from quorate.objects.declaration.classes import ClassInfo, namesakes_in
@@ -133,6 +134,7 @@ class Versions:
 
     def _class_infos_in(self, modules: Modules) -> dict[str, ClassInfo]:
         infos, files = self._class_infos_of(modules.load()), modules.files
+        note_imports(files.foreign_packages())
         infos |= namesakes_in((sys.modules[name] for name in sorted(files.paths) if name in sys.modules), infos)
         sources = {path.relative_to(files.root).as_posix(): text for path, text in files.sources.items()}
         for info in (info for info in infos.values() if not info.is_battery):

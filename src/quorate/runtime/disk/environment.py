@@ -13,6 +13,7 @@ from typing import Final
 import quorate
 from quorate import native
 from quorate.folders.folder import ReplicaFolder
+from quorate.objects.code import libraries
 from quorate.objects.code.archive import version_of
 from quorate.persistence.conditions import Period
 from quorate.runtime.disk.changed_settings import values_of
@@ -23,6 +24,7 @@ from quorate.services.registry import BUILT_IN
 _FILES_MAX: Final = 256
 _PERIODS_MAX: Final = 8
 _NAMED_MAX: Final = 6
+_LIBRARY: Final = "the library "
 _UNKNOWN: Final = (
     "Nothing that Quorate records has changed: the service is not deterministic, a library that it imports has "
     "changed, or this machine's memory is bad"
@@ -34,12 +36,18 @@ def environment_of(folder: ReplicaFolder) -> dict[str, str]:
     skipped = read_skipped(folder.path, folder.configuration.incarnation)
     return {
         **_sources_of(folder.configuration.service),
+        **{_LIBRARY + name: release for name, release in sorted(libraries.in_use.items())},
         "Python": platform.python_version(),
         "Quorate": quorate.__version__,
         "the native extension": "used" if native.is_used else "not used",
         "the list of skipped batches": str(sorted(batch.sequence_number for batch in skipped)),
         **values_of(folder),
     }
+
+
+def libraries_in(period: Period) -> dict[str, str]:
+    """Return the releases of the libraries in a period's environment, by name."""
+    return {name.removeprefix(_LIBRARY): one for name, one in period.environment.items() if name.startswith(_LIBRARY)}
 
 
 def _sources_of(service: str) -> dict[str, str]:

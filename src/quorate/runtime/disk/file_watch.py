@@ -14,14 +14,18 @@ from pathlib import Path
 from typing import Final
 
 from quorate.contract.hooks import unwrapped
+from quorate.errors import ConfigurationError
 from quorate.folders.folder import ReplicaFolder
 from quorate.host.folder_sync import make_folder
 from quorate.host.writing import replace_file
+from quorate.objects.code import libraries
 from quorate.objects.engine.service import ObjectsService
 from quorate.persistence.conditions import CONDITIONS_FILE
 from quorate.runtime.disk.disk_writer import RETRY_SECONDS, DiskWriter
-from quorate.runtime.disk.durability import Found, make_place, storage_of
+from quorate.runtime.disk.durability import Found, make_place, owner_of, storage_of
 from quorate.runtime.disk.durable_service import DurableService
+from quorate.runtime.disk.environment import libraries_in
+from quorate.runtime.disk.replay_conditions import record_configuration
 from quorate.runtime.lifetime import MARKER_FILE
 
 CHECK_SECONDS: Final = 1.0
@@ -31,8 +35,8 @@ class FileWatch:
     """Watches the files of a started replica during one configuration. *on_damage* is told what was found."""
 
     def __init__(self, folder: ReplicaFolder, found: Found, on_damage: Callable[[str], None]) -> None:
-        self._place = storage_of(folder)
-        self._found = found
+        self._folder, self._place = folder, storage_of(folder)
+        self._found, self._conditions = found, found.conditions
         self._on_damage = on_damage
         self._thread = ThreadPoolExecutor(1, "files")
         self._checks = 0
@@ -101,4 +105,14 @@ class FileWatch:
             except OSError:
                 unwritten.append(path.name)
         self._unwritten = unwritten
+        if not unwritten:
+            self._record_libraries()
         return wrong
+
+    def _record_libraries(self) -> None:
+        """Add the libraries of later class versions to the conditions, so that the replay check can name them too."""
+        if self._conditions is not None and libraries_in(self._conditions.periods[-1]) != libraries.in_use:
+            with suppress(ConfigurationError, OSError):  # the keeper reports a failing disk
+                conditions = record_configuration(self._folder, self._place, owner_of(self._folder))
+                self._constant[self._place / CONDITIONS_FILE] = (self._place / CONDITIONS_FILE).read_bytes()
+                self._conditions = conditions

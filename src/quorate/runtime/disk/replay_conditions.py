@@ -85,7 +85,7 @@ def record_conditions(
 
 
 def record_configuration(folder: ReplicaFolder, place: Path, owner: Owner) -> Conditions:
-    """Like `record_conditions`, for a running replica after a reconfiguration."""
+    """Like `record_conditions`, for a running replica after a reconfiguration, or with further libraries."""
     recorded = read_conditions(place, owner)
     return _record(folder, place, owner, recorded, None if recorded is None else recorded.first_version)
 

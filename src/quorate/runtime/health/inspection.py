@@ -29,6 +29,7 @@ from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Ref
 from quorate.native.replica import CompiledReplica
 from quorate.net.handshake import OUTDATED, Refusal
 from quorate.net.links import Dialer
+from quorate.objects.code import libraries
 from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.durability import Found
 from quorate.runtime.divergence.recorder import Recorder
@@ -199,6 +200,7 @@ class Inspector:
             class_versions=_versions_of(service),
             class_version=_version_in_force(service, self._parts.replica),
             lacking_versions=sorted(self.lacking_versions())[:_NAMES_MAX],
+            libraries=dict(libraries.in_use),
             suspended_timers=service.suspended_timers()[:_NAMES_MAX],
         )
 
