@@ -23,9 +23,9 @@ ON_OTHER_PYTHONS := tests/messages/test_codec.py tests/paper/test_4_2_normal_cas
 OBJECTS := $(addprefix tests/,objects batteries locks testing legacy/objects)
 SOME_OBJECTS := $(patsubst %,tests/objects/%.py,test_objects engine/test_direct_calls engine/test_direct_path containers/test_map_and_log \
   values/test_annotations determinism/test_agreed_values code/test_versions like_python/test_common_idioms wire/test_portable_frames)
-# Cheap tests of the other dependencies. `make random-scripts` runs the lowest lupa.
+# Cheap tests of the other dependencies, and of pydantic. `make random-scripts` runs the lowest lupa.
 WITH_LOWEST_VERSIONS := $(patsubst %,tests/%.py,cli/test_commands monitor/test_endpoint monitor/test_status store/test_tree \
-  redis/gateway/test_reading)
+  redis/gateway/test_reading $(addprefix objects/validation/test_,releases constraints repeated_checks) objects/json/test_round_trip)
 ALL_OBJECTS := $(OBJECTS) --ignore tests/objects/test_type_checking.py \
   --deselect tests/objects/code/test_imported_modules.py::test_a_backup_of_folders \
   --deselect tests/objects/like_python/test_generated_programs.py::test_a_fault_is_noticed

@@ -37,6 +37,8 @@ if ! [[ $own/.installed -nt requirements.lock && $own/.installed -nt pyproject.t
   "${pip[@]}" $(tr ' ' '\n' <<<"$needed" | grep -v '^lupa') pytest pytest-timeout hypothesis redis \
     pydantic attrs freezegun time-machine
   [ -z "${LOWEST:-}" ] || PIP_CONSTRAINT= "${pip[@]}" --only-binary :all: ${needed//>=/==}
+  lowest_pydantic=$(grep -oP '"pydantic>=\K[0-9.]+' pyproject.toml)
+  [ -z "${LOWEST:-}" ] || PIP_CONSTRAINT= "${pip[@]}" --only-binary :all: "pydantic==$lowest_pydantic"
   "${pip[@]}" --no-deps --editable .
   touch "$own/.installed"
 fi

@@ -26,7 +26,8 @@ import time
 import venv
 from bisect import bisect_right
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from importlib.metadata import version
 from itertools import product
 from pathlib import Path
 from random import Random
@@ -49,17 +50,30 @@ SHORT_WRITES_A_STEP: Final = 30
 SHORT_PAUSE_SECONDS: Final = 0.03
 PATIENCE: Final = 120.0
 JOURNAL: Final = """
-import quorate
+import pydantic, quorate
+
+class Span(pydantic.BaseModel, revalidate_instances="always"):
+    last: int = 0
+
+    @pydantic.model_validator(mode="after")
+    def in_order(self):
+        assert self.last >= 0
+        return self
 
 @quorate.replicated
 class Journal:
-    count: int = 0
+    count: pydantic.NonNegativeInt = 0
+    span: Span = Span()
     entries: quorate.Map[int, str] = quorate.Map()
 
     def append(self, entry: str) -> int:
         self.count += 1
         self.entries[self.count] = entry
         return self.count
+
+    def spoil(self, way: int, amount: pydantic.PositiveInt) -> None:
+        self.count -= amount * (way == 1)
+        self.span.last -= way == 2
 
     @quorate.reads
     def everything(self) -> list[str]:
@@ -117,7 +131,16 @@ def _redis(cluster: quorate.Client, name: str) -> Ways:
 def _journal(cluster: quorate.Client, name: str) -> Ways:
     sys.path.insert(0, ".")
     journal = cluster.open(__import__("journal").Journal, name)
-    return journal.append, lambda entries: journal.everything() == entries
+
+    def append(text: str) -> int:
+        """Each write comes with a call that a limit or a validator refuses."""
+        way = (count := int(journal.append(text))) % 3
+        with suppress(ValueError):
+            journal.spoil(way, way * 10**9)
+            raise Failed(f"{name}: the wrong call after write {count} was accepted")
+        return count
+
+    return append, lambda entries: journal.everything() == entries
 
 
 def _files(cluster: quorate.Client, name: str) -> Ways:
@@ -351,7 +374,7 @@ def install(commit: str) -> str:
         _check_out(name, folder)
         venv.create(folder / ".venv", with_pip=True)
         pip = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-        subprocess.run([*pip, f"{folder}[tls]"], check=True)
+        subprocess.run([*pip, f"{folder}[tls]", f"pydantic=={version('pydantic')}"], check=True)
         subprocess.run(["make", "--assume-old=.venv/.installed", "native"], cwd=folder, check=True)
         subprocess.run([python, "-c", "import quorate_native"], check=True)
         installed.touch()

@@ -37,7 +37,7 @@ from quorate.config import ClusterConfiguration, Settings
 from quorate.contract.authority import Authority
 from quorate.core.execution import limit_result
 from quorate.core.ports import Context
-from quorate.errors import OperationFailed, RequestFailed, RequestRefused, WatchTimeout
+from quorate.errors import ConfigurationError, OperationFailed, RequestFailed, RequestRefused, WatchTimeout
 from quorate.messages.access import STATE_FORMAT, Grant
 from quorate.messages.codec import encode
 from quorate.messages.members import Member
@@ -46,7 +46,7 @@ from quorate.objects.declaration.classes import class_info, class_infos_in
 from quorate.objects.declaration.methods import finish
 from quorate.objects.determinism.agreed_values import PATCHES
 from quorate.objects.determinism.environment import environment
-from quorate.objects.engine.declarations import unsupported_annotations
+from quorate.objects.engine.declarations import unenforceable, unsupported_annotations
 from quorate.objects.engine.inspection import PAGE_DEFAULT, SHOW
 from quorate.objects.engine.service import ObjectsService, service_of
 from quorate.objects.proxy.opened import (
@@ -110,6 +110,8 @@ class _Service(ObjectsService):
         found = [*class_infos_in(getattr(module, "__dict__", {})).values(), *own]
         classes = self._classes | dict.fromkeys(info.cls for info in found)
         service_of(getattr(module, "__name__", ""), {info.full_name: info for info in found})  # validates the classes
+        if problems := unenforceable({info.full_name: info for info in found}):
+            raise ConfigurationError("; ".join(problems))
         self._classes = classes
         for problem in unsupported_annotations({info.full_name: info for info in found}):
             warn(problem, stacklevel=1)

@@ -218,6 +218,7 @@ LAYERS_OF_OBJECTS = [
 
 DOORS_TO_LEGACY = {
     ("objects/engine/arguments.py", "read_arguments"),
+    ("objects/engine/class_registry.py", "_with_checks"),
     ("objects/engine/service.py", "_method_in_format_2"),
     ("objects/engine/service.py", "_run_in_format_2"),
     ("objects/schema/migrations.py", "_note_migrations"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -86,6 +87,8 @@ def begin_with_backup(new: ClusterConfiguration, origin: Origin, near: Path, ui:
     new = replace(new, cluster_id=anchor.configuration.cluster_id, restored=True, beginning=beginning)
     with ui.progress("reading", 1) as report, first_checkpoint(origin.backup, anchor, new, near, report) as first:
         beginning = replace(beginning, sequence_number=first.state.sequence_number, digest=first.digest.hex())
+    for line in first.lost_checks:
+        ui.warn(line)
     if first.summary.may_be_missing is not None:
         ui.tell(f"WARNING: {first.summary.may_be_missing}")
     if first.different:
@@ -143,7 +146,9 @@ def endorse(
     return successor, founding.endorsers(old, successor), founding.endorsements_needed(old)
 
 
-def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) -> tuple[ReplicaFolder, First]:
+def restore(
+    backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI, on_lost_checks: Callable[[Sequence[str]], None]
+) -> tuple[ReplicaFolder, First]:
     """Restore one replica from *backup* into the cluster of *file*. Return its folder and the initial checkpoint.
 
     *wanted* is the expected fingerprint of *file*. `cluster.toml` is replaced last, so an interruption leaves the old
@@ -168,6 +173,7 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
         try:
             with ui.progress("restoring", 1) as report, first_checkpoint(backup, anchor, new, folder, report) as first:
                 refuse_other_state(first, beginning, str(backup))
+                on_lost_checks(first.lost_checks)
                 _review_clients(first, folder, ui)
                 restore_own(replica, first)
             founding.certify_self(folder, key_pair, new, replica.member.name)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 
 from quorate import features
 from quorate.admin.standing import ClusterStatus, in_time, standing_of
 from quorate.admin.ui import UI, NotConfirmed
-from quorate.admin.versions import needs_approvals
+from quorate.admin.versions import checks_lost_by_format, needs_approvals
 from quorate.backup.live import pass_checkpoint
 from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed, RequestTimeout
@@ -15,6 +16,14 @@ from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.diagnosis import who_lacks_format
 from quorate.monitor.disks import nearly_full_disks, would_raise_alarm
 from quorate.monitor.survey import ask_all
+
+
+def accept_lost_checks(lost: Sequence[str], ui: UI) -> None:
+    """Raise unless a newer state format takes no check from a stored record, or the user accepts that."""
+    for line in lost:
+        ui.warn(line)
+    if lost:
+        ui.confirm(f"Go on to state format {STATE_FORMAT} without these checks?")
 
 
 async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | None:
@@ -28,6 +37,8 @@ async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | Non
         lacking += ["the new format would refuse writes", *nearly_full_disks(report.replicas)]
     if lacking:
         raise RequestFailed(f"nothing was changed: {'; '.join(lacking)}")
+    if report.state_format == features.DECLARED_CHECKS:
+        accept_lost_checks(await checks_lost_by_format(client, timeout), ui)
     if shut_out := standing.shut_out_by_upgrade:
         for line in shut_out:
             ui.warn(line)

@@ -10,6 +10,7 @@ from difflib import unified_diff
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from quorate import features
 from quorate.admin.standing import ClusterStatus, standing_of
 from quorate.admin.ui import UI
 from quorate.backup.classes import has_versions, module_of
@@ -20,7 +21,7 @@ from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, 
 from quorate.host.service_import import search_current_folder
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all_uncached
-from quorate.objects.code.archive import Archive, version_of
+from quorate.objects.code.archive import Archive, file_name, version_of
 from quorate.objects.code.sources import path_below_root, split, whole_source
 from quorate.objects.code.versions import stage
 from quorate.objects.declaration.builtin_methods import SWITCH, VERSION
@@ -28,9 +29,9 @@ from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.engine.inspection import READ_CATALOGUE
 from quorate.objects.engine.plan import Plan, plan_upgrade
 from quorate.objects.proxy.opened import call_of_service, results_of, written
-from quorate.objects.schema.migrations import read_catalogue
+from quorate.objects.schema.migrations import Catalogue, read_catalogue
 from quorate.objects.wire.calls import Returned, decode_answer, encode_plain
-from quorate.services.loading import source_of, try_version
+from quorate.services.loading import checks_lost_in_format_7, source_of, try_version
 
 
 class Switched(NamedTuple):
@@ -134,18 +135,35 @@ async def state_format_of(client: AsyncClient, timeout: float) -> int:
     return state_format
 
 
-async def _plan(client: AsyncClient, infos: dict[str, ClassInfo], version: str, timeout: float) -> Plan:
-    """Plan an upgrade against the cluster's class catalogue."""
+async def _catalogue(client: AsyncClient, timeout: float) -> Catalogue:
     operation = encode_plain([("", "", READ_CATALOGUE.name, ())])
     answer = decode_answer(await client.ask_later(operation, only_reads=True, timeout=timeout))
     if not isinstance(answer, Returned):
         raise RequestFailed("nothing was changed: the replicas do not describe their classes")
-    catalogue = read_catalogue(answer.values[0])
+    return read_catalogue(answer.values[0])
+
+
+async def _plan(client: AsyncClient, infos: dict[str, ClassInfo], version: str, timeout: float) -> Plan:
+    """Plan an upgrade against the cluster's class catalogue."""
+    catalogue = await _catalogue(client, timeout)
     files = await _files_in_force(client, catalogue.version)
     plan = plan_upgrade(catalogue, files, infos, version, await state_format_of(client, timeout / 2))
     if plan.unreadable:
         raise RequestFailed(f"nothing was changed: {'; '.join(plan.unreadable)}")
     return plan
+
+
+async def checks_lost_by_format(client: AsyncClient, timeout: float) -> list[str]:
+    """Name the stored classes whose own checks would no longer run after a change, if format 6 is raised."""
+    if not has_versions(service := client.configuration.service):
+        return []
+    catalogue = await _catalogue(client, timeout)
+    if catalogue.version_format != features.DECLARED_CHECKS or not catalogue.version:
+        return []
+    path, fetched = module_of(service), []
+    if path is None or Archive(path).find(catalogue.version) is None:
+        fetched = await Fetcher(client, secrets.randbits(63)).sources(catalogue.version)
+    return checks_lost_in_format_7(service, catalogue.version, {file_name(one): one for one in fetched})
 
 
 def accept_losses(plan: Plan, ui: UI) -> bool:

@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from quorate import features
 from quorate.config import ClusterConfiguration
 from quorate.core.log import OpenBatch
 from quorate.core.ports import Context
@@ -34,12 +35,13 @@ from quorate.objects.code.archive import (
 )
 from quorate.objects.code.sources import is_whole, root_of, split, whole_source
 from quorate.objects.declaration.builtin_methods import SWITCH
+from quorate.objects.engine import declarations
 from quorate.objects.engine.active_version import VERSION_KEY
 from quorate.objects.engine.service import ObjectsService
-from quorate.objects.schema.migrations import CATALOGUE
+from quorate.objects.schema.migrations import CATALOGUE, read_catalogue
 from quorate.objects.wire.calls import Call, Raised, decode_answer, encode_plain
+from quorate.services.loading import checks_lost_in_format_7, source_of
 from quorate.services.loading import has_versions as has_versions
-from quorate.services.loading import source_of
 from quorate.services.upgrades import versions_named_in
 
 UNKNOWN_VERSION: Final = "unknown"
@@ -201,6 +203,21 @@ def upgrade(service: ObjectsService, name: str, context: Context) -> None:
         raise ConfigurationError(f"nothing was changed: {error}") from error
     if isinstance(answer, Raised):
         raise ConfigurationError(f"nothing was changed, as {name} is refused: {', '.join(map(str, answer.arguments))}")
+
+
+def lost_checks(service: ObjectsService, name: str) -> list[str]:
+    """Name the stored classes whose own checks would no longer run after a change, if format 6 is raised."""
+    row, version = service.table.get(CATALOGUE), service.version_in_force
+    if (
+        service.versions is None
+        or not version
+        or (row and read_catalogue(row).version_format != features.DECLARED_CHECKS)
+    ):
+        return []
+    try:
+        return declarations.lost_checks(service.versions.class_infos(version))
+    except NotReady:
+        return checks_lost_in_format_7(name, version, service.class_sources())
 
 
 def end_with(service: ObjectsService, name: str, adopts: bool, made: FilePath | None) -> None:

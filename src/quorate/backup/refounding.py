@@ -50,7 +50,9 @@ class First(NamedTuple):
     different: Sequence[Difference]
     sources: tuple[bytes, ...]
     last: int
-    """The last batch that is restored."""
+    """The sequence number of the last batch that is restored."""
+    lost_checks: Sequence[str] = ()
+    """The stored classes that lose a check, as the new cluster has a newer state format."""
 
 
 def read_header(backup: Path, cluster_id: str, source: str = "") -> BackupReader:
@@ -86,7 +88,7 @@ def first_checkpoint(
         number = max(1, -(-last // interval)) * interval
         state = state._replace(sequence_number=number, tables=_tables_for(new, state, number, beginning.time))
         digest = checkpoint_digest(state.service_digest, state.tables.digest())
-        yield First(summary, state, digest, restorer.different, restorer.sources, last)
+        yield First(summary, state, digest, restorer.different, restorer.sources, last, restorer.checks_lost_in(new))
 
 
 @contextmanager

@@ -164,6 +164,13 @@ class Restorer:
         """The batches whose results, when `state` executed them, differed from the replicas'."""
         self.on_batch: Callable[[int], None] = lambda number: None
         """Called with each batch's sequence number before it is executed."""
+        self._lost_checks: list[str] = []
+        self.on_lost_checks: Callable[[list[str]], None] = lambda lost: None
+        """Called with the checks that stored records lose if the restore raises the state format. It may raise."""
+
+    def checks_lost_in(self, new: ClusterConfiguration) -> list[str]:
+        """After `state`, name the stored classes that lose a check by the state format of *new*."""
+        return self._lost_checks if new.state_format >= features.PLAIN_RECORDS else []
 
     def into_new_folder(self, directory: FilePath, wanted: Wanted) -> Restored:
         """Make the folder of a new cluster, with new keys. Nothing is left behind when that fails."""
@@ -257,6 +264,8 @@ class Restorer:
             classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             if not self._choices.adopts:
                 self.sources = tuple({*self.sources, *classes.needed_sources(service)})
+            if executor.administrator.state_format == features.DECLARED_CHECKS:
+                self._lost_checks = classes.lost_checks(service, configuration.service)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
             service.raise_token_floor(max(self._time, executor.agreed_time.now))
         if self._is_private and (forget_clients := hooks_of(service).forget_clients) is not None:
@@ -285,6 +294,7 @@ class Restorer:
         self, cluster: ClusterFolder, configuration: ClusterConfiguration, summary: Summary, state: State
     ) -> Restored:
         """Write each replica's initial storage, and verify it by loading it."""
+        self.on_lost_checks(self.checks_lost_in(configuration))
         interval = configuration.settings.checkpoint_interval
         number = max(1, -(-state.sequence_number // interval)) * interval
         tables, administrator = self._first_tables(state, configuration, cluster.client(), number)

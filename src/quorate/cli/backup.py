@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, Literal, NamedTuple
 
@@ -16,6 +17,7 @@ from quorate.admin import refounding
 from quorate.admin.backup_folder import Schedule, add_to_folder
 from quorate.admin.backups import Backups, warn_of_libraries
 from quorate.admin.newcomers import retiring_former
+from quorate.admin.state_format import accept_lost_checks
 from quorate.auth.files import is_empty
 from quorate.backup.certificate import fingerprint
 from quorate.backup.classes import refuse_lacking
@@ -311,6 +313,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
 @click.option("--adopt", is_flag=True, help="Continue with the service's current code, even if results differ.")
 @click.option("--accept-loss", is_flag=True, help="Restore a backup that may lack acknowledged operations.")
+@click.option("--yes", is_flag=True, help="Go on even if a newer state format takes checks from stored records.")
 @_json
 @passphrase_option
 def restore(
@@ -326,6 +329,7 @@ def restore(
     skip: tuple[int, ...],
     adopt: bool,
     accept_loss: bool,
+    yes: bool,
     as_json: bool,
     **new: Any,
 ) -> None:
@@ -360,18 +364,24 @@ def restore(
         )
     if file.is_dir() and (certified or skip or adopt):
         raise ConfigurationError("--certified, --skip and --adopt are for one backup: name its file")
-    ui = Terminal(as_json, accept_loss, "--accept-loss")
+    ui, accept = Terminal(as_json, accept_loss, "--accept-loss"), partial(accept_lost_checks, ui=Terminal(as_json, yes))
     if cluster is not None:
         others = *options, keys, before, live, certified, skip, adopt
-        _restore_own(file, directory, cluster, wanted, ui, as_json, others)
+        _restore_own(file, directory, cluster, wanted, ui, accept, as_json, others)
     elif is_replicas_folder(directory):
         raise ConfigurationError(
             f"{directory} is a replica's folder: name the folder of a whole cluster, or give --cluster"
         )
     elif file.is_dir():
-        _restore_past(file, directory, keys, wanted, may_replace, before, live, options, as_json)
+        _restore_past(file, directory, keys, wanted, may_replace, before, live, options, accept, as_json)
     else:
-        _restore_all(file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), options, ui, as_json)
+        _restore_all(
+            file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), options, ui, accept, as_json
+        )
+
+
+_Accept = Callable[[Sequence[str]], None]
+"""Raises unless the user accepts these lost checks."""
 
 
 def _restore_all(
@@ -383,6 +393,7 @@ def _restore_all(
     choices: Choices,
     options: _NewFolderOptions,
     ui: Terminal,
+    accept: _Accept,
     as_json: bool,
 ) -> None:
     exists, keys = _target(directory, keys, wanted, options)
@@ -393,6 +404,7 @@ def _restore_all(
             ui.confirm(f"Restore it, although {loss}?")
         tell = stack.enter_context(reading_bar("restoring", reader.size, not as_json))
         restorer = Restorer(reader, anchor, tell, ask_passphrase, choices)
+        restorer.on_lost_checks = accept
         restorer.on_batch = lambda number: tell(reader.size, f"executing batch {number:,}")
         if exists:
             with retiring_former(directory):
@@ -429,6 +441,7 @@ def _restore_past(
     before: Moment | None,
     live: bool,
     options: _NewFolderOptions,
+    accept: _Accept,
     as_json: bool,
 ) -> None:
     exists, keys = _target(directory, keys, wanted, options)
@@ -438,6 +451,7 @@ def _restore_past(
         span = span_until(archive, position)
         warn_of_libraries(archive.header_of(span[-1]), Terminal(as_json))
         restorer = PastRestorer(archive, span, position.number - 1, ask_passphrase)
+        restorer.on_lost_checks = accept
         if exists:
             with retiring_former(directory):
                 restored = restorer.into_cluster(directory, may_replace)
@@ -468,12 +482,19 @@ def _private(anchor: Anchor, options: _NewFolderOptions) -> Wanted:
 
 
 def _restore_own(
-    file: Path, folder: Path, cluster: Path, wanted: str | None, ui: Terminal, as_json: bool, others: tuple[object, ...]
+    file: Path,
+    folder: Path,
+    cluster: Path,
+    wanted: str | None,
+    ui: Terminal,
+    accept: _Accept,
+    as_json: bool,
+    others: tuple[object, ...],
 ) -> None:
     if any(others):
         raise ConfigurationError(f"{cluster} says how it is restored: leave out the other options")
     with signals_as_ctrl_c():
-        replica, first = refounding.restore(file, folder, cluster, wanted, ui)
+        replica, first = refounding.restore(file, folder, cluster, wanted, ui, accept)
     begun = fingerprint(replica.configuration)
     if as_json:
         more = {"backup": summary_as_object(file, first.summary), **differences_as_json(first.different)}

@@ -33,7 +33,7 @@ from quorate.text.wording import printable
 @click.option("--dry-run", is_flag=True, help="Print what the new version of MODULE would change, and change nothing.")
 @click.option("--diff", is_flag=True, help="Like --dry-run, and also print the difference in source.")
 @click.option(
-    "--yes", is_flag=True, help="Go on without asking, even if data may be lost or misread, or clients are shut out."
+    "--yes", is_flag=True, help="Go on without asking, even if data or checks may be lost, or clients are shut out."
 )
 @click.option("--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the replicas.")
 @json_option
@@ -52,7 +52,8 @@ def upgrade(
 
     Without MODULE, all replicas switch to the newest state format, which ends a rolling upgrade. First restart the
     replicas with the new version of Quorate, one at a time. There is no downgrade: from then on an older version cannot
-    take part. If clients of an older version are connected, the command names them, and needs a yes or --yes.
+    take part. If clients of an older version are connected, the command names them, and needs a yes or --yes. So it
+    does for each class of stored records whose validators would no longer run after a change.
 
     Nothing is changed unless every replica answers and has the new version or knows the new format. The switch is also
     refused if the disks are so full that the new format would refuse writes. Where upgrades need several approvals,
@@ -83,7 +84,7 @@ def upgrade(
     else:
         say(f"the state has format {STATE_FORMAT} since sequence number {number}")
         if has_versions(configuration.service):
-            say("classes get its rules with their next version: change them, and upgrade with MODULE")
+            say("classes get the rest of its rules with their next version: change them, and upgrade with MODULE")
 
 
 def _preview(directory: Path, module: str, timeout: float, as_json: bool, shows_source: bool) -> None:

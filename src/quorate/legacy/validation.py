@@ -14,7 +14,7 @@ from contextlib import suppress
 from traceback import walk_stack
 from typing import Any, Final
 
-from quorate.objects.validation.constraints import fails_on_its_own
+from quorate.objects.validation.record_checks import fails_on_its_own
 from quorate.objects.values.instances import Layout
 from quorate.objects.values.records import is_model
 

@@ -6,7 +6,7 @@ import importlib
 import logging
 import sys
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
@@ -23,6 +23,7 @@ from quorate.objects.code.archive import Archive
 from quorate.objects.code.sources import files_of, imported_by_name, syntax_errors
 from quorate.objects.code.versions import Versions, fallback_versions
 from quorate.objects.declaration.classes import ClassInfo, class_infos_in
+from quorate.objects.engine.declarations import lost_checks
 from quorate.objects.engine.service import ObjectsService, service_of
 from quorate.objects.schema.migrations import Catalogue, updated
 from quorate.services.registry import BUILT_IN, SHORT_NAMES, describe
@@ -116,6 +117,19 @@ def resume_service(name: str, settings: Settings, replica: Path | None = None) -
         raise
 
 
+def checks_lost_in_format_7(name: str, version: str, sources: Mapping[str, bytes]) -> list[str]:
+    """Name the classes of records that lose a check if this version, which began in state format 6, goes on in format
+    7. *sources* are archived files by name, beside those on this machine."""
+    search_current_folder()
+    path = source_of(name) or Path(f"{name.replace('.', '/')}.py").absolute()
+    try:
+        versions = Versions(name, path, _class_infos_of, kept=version)
+        versions.archive.held = sources
+        return lost_checks(versions.class_infos(version))
+    except (NotReady, OSError) as error:
+        return [f"stored records may no longer run their validators when a method changes them. To name them: {error}"]
+
+
 def try_version(name: str, path: Path) -> dict[str, ClassInfo]:
     """Load and return the classes on disk. Raises ConfigurationError unless they work at startup and in an upgrade."""
     load_service(name)
@@ -128,7 +142,7 @@ def try_version(name: str, path: Path) -> dict[str, ClassInfo]:
     try:
         versions = Versions(name, path, _class_infos_of)
         first = updated(Catalogue(), versions.class_infos(versions.present), "", STATE_FORMAT)
-        versions.load_again()
+        versions.load_again(versions.present)
         if updated(Catalogue(), versions.class_infos(versions.present), "", STATE_FORMAT) != first:
             raise NotReady(f"{path.name} has other classes when it is imported again")
     except NotReady as error:

@@ -60,7 +60,8 @@ class Older(Replica):
         """A real cluster has the version of its classes in its state."""
         table, self.state_format = self.service.table, 3
         self.service = ObjectsService(
-            self.class_infos, SimpleNamespace(present="first", class_infos=lambda _: self.class_infos)
+            self.class_infos,
+            SimpleNamespace(present="first", use_format=lambda _: False, class_infos=lambda _: self.class_infos),
         )
         for key in table:
             self.service.table.put(key, table.get(key))
@@ -237,7 +238,7 @@ def test_what_was_stored_without_types_keeps_its_meaning(before, after, objectio
         namespace = {"__annotations__": {"x": hint | None}, "x": None}
         infos = {"Till": class_info(quorate.replicated(type("Till", (), namespace)))}
         return ClassRegistry(
-            infos, updated(Catalogue(lenient="first"), infos, "second", STATE_FORMAT)[0], lambda _: infos
+            infos, updated(Catalogue(lenient="first"), infos, "second", STATE_FORMAT)[0], lambda _: infos, STATE_FORMAT
         )
 
     found = "".join(losses_of_upgrade(MemoryRows(), registry(before), registry(after), STATE_FORMAT))

@@ -142,6 +142,9 @@ class Versions:
             self._loaded[version] = self._compiled.load(int(version), QUORATE)
         return self._loaded[version]
 
+    def use_format(self, state_format):
+        return False
+
     def sources(self, version):
         return {}
 

@@ -270,9 +270,12 @@ def test_the_error_of_a_pydantic_model_arrives_as_it_was_raised(quorate_cluster)
         return error.value
 
     shop = quorate_cluster.open(Shop, "shop")
-    assert str(raised(shop, name="coffee", count=0)) == str(raised(Shop(), name="coffee", count=0))
+    errors = [
+        raised(one, name="coffee", count=0).errors(include_input=False, include_context=False) for one in (shop, Shop())
+    ]
+    assert errors[0] == errors[1][::-1]  # replicas order them by their places
     unordered = raised(shop, name="tea", count=1, sizes=set("cab")).errors()
-    assert [(one["loc"], one["input"]) for one in unordered] == [(("sizes", "*"), size) for size in "abc"]
+    assert [(one["loc"], one["type"]) for one in unordered] == [(("sizes", "*"), "int_parsing")]
 
 
 STATE = "from enum import auto\nclass State(Enum):\n{}    OPEN = auto()\n    PAID = auto()\n"

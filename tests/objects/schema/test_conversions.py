@@ -63,7 +63,7 @@ STAND_INS = {
     "tuple[float, int]": "[1, 2]",
     "float": "5",
     "float | None": "5",
-    "Decimal": "0.1",
+    "Decimal": "5",
     "dict[str, float]": "{'a': 1}",
     "Counter[str]": "{'a': 1}",
     "list[set[float]]": "([1],)",

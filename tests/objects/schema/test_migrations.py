@@ -354,7 +354,7 @@ def test_an_earlier_client_cannot_leave_out_a_field_that_the_constructor_compute
     bank.switch(book, checking + HEAD)
     assert bank["a"].book(stay_of(head)) == 0
     bank.switch(book, computing + HEAD)
-    with pytest.raises(TypeError, match=r"lacks `Stay\.price`.*client"):
+    with pytest.raises(TypeError, match=r"would change its `price`.*client"):
         bank["a"].book(stay_of(head))
     assert bank["a"].book(stay_of(computing)) == 240
 

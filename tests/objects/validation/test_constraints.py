@@ -1,4 +1,4 @@
-"""What a class declares is enforced by the replicas, from the first version that is activated in state format 6."""
+"""What a class declares is enforced by the replicas."""
 
 import re
 import sys
@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import InitVar, dataclass, field
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
-from importlib import invalidate_caches
+from importlib import import_module, invalidate_caches
 from textwrap import dedent
 from typing import Annotated, Any, Generic, NamedTuple, TypedDict, TypeVar
 
@@ -17,8 +17,10 @@ import pytest
 
 import quorate
 from quorate.cli.check import warnings_of
+from quorate.errors import ConfigurationError
+from quorate.messages.access import STATE_FORMAT
 from quorate.objects.declaration.classes import class_info
-from quorate.objects.engine.declarations import unsupported_annotations
+from quorate.objects.engine.declarations import unenforceable, unsupported_annotations
 from quorate.testing import LocalCluster
 from support.objects.replica import Replica, call_json
 
@@ -28,6 +30,7 @@ Item = TypeVar("Item")
 TODAY = date(2100, 1, 1)
 """The replica's date. By the machine's clock, the day before it is in the future."""
 TOMORROW, YESTERDAY = TODAY + timedelta(1), TODAY - timedelta(1)
+ALWAYS = pydantic.with_config(revalidate_instances="always")
 DAY = 86_400 * 10**6
 
 
@@ -36,7 +39,7 @@ class Invoice(pydantic.BaseModel):
     due: pydantic.FutureDate = TOMORROW
 
 
-class Dated(pydantic.BaseModel):
+class Dated(pydantic.BaseModel, revalidate_instances="always"):
     due: date = TOMORROW
     amount: int = Field(gt=0, exclude=True)
 
@@ -47,6 +50,7 @@ class Dated(pydantic.BaseModel):
         return data
 
 
+@ALWAYS
 @dataclass
 class Order:
     amount: int
@@ -67,6 +71,7 @@ class WithField:
     amount: int = Field(1, gt=0)
 
 
+@ALWAYS
 @dataclass
 class WithValidator:
     amount: int
@@ -83,6 +88,7 @@ class OfPydantic:
     amount: int = Field(1, gt=0, alias="sum")
 
 
+@ALWAYS
 @attrs.define
 class OfAttrs:
     amount: int = attrs.field(validator=attrs.validators.gt(0))
@@ -119,12 +125,12 @@ def forged(cls, amount):
     return made
 
 
-def replica_of(*classes, activated_in=6):
+def replica_of(*classes, activated_in=STATE_FORMAT, state_format=STATE_FORMAT):
     replica = Replica(*classes)
     replica.time, replica.state_format = (TODAY - date(1970, 1, 1)).days * DAY, activated_in
     replica.names(classes[0])
     replica.delete(replica.open(classes[0], "none"))
-    replica.state_format = 6
+    replica.state_format = state_format
     return replica
 
 
@@ -205,10 +211,12 @@ def test_parameters_and_fields_keep_their_constraints():
     assert (error["place"], error["type"]) == ("amount", "greater_than")
 
 
-def test_a_version_in_force_behaves_as_before():
-    replica = replica_of(Account, activated_in=5)
+def test_an_older_version_gets_the_checks_with_the_state_format():
+    replica = replica_of(Account, activated_in=5, state_format=6)
     assert replica.open(Account, "alice").pay("bob", -500) == 600
     assert call_json(replica, Account, "pay", to="bob", amount=-500) == 600
+    replica.state_format = 7
+    assert call_json(replica, Account, "pay", to="bob", amount=-500)["origin"] == "arguments"
 
 
 @quorate.replicated
@@ -324,9 +332,10 @@ def test_a_stored_value_that_breaks_a_new_constraint_can_be_read_and_corrected(b
         ledger.add(where, 2)
         with pytest.raises(pydantic.ValidationError):
             ledger.add(where, -6)
+        with pytest.raises(pydantic.ValidationError):
+            ledger.add(where, -5)
     with pytest.raises(pydantic.ValidationError):
-        ledger.set_first(-6)
-    ledger.set_first(-4)
+        ledger.set_first(-4)
     ledger.set_first(3)
     assert ledger.first() == [3] * 4
 
@@ -371,7 +380,6 @@ def test_what_cannot_be_enforced_or_stored_is_named_and_refused():
     warnings = unsupported_annotations({cls.__name__: class_info(cls) for cls in (Odd, Book, Account)})
     places = [
         "Odd.link",
-        "Odd.last",
         "Odd.when",
         "Odd.count(numbers)",
         "Odd.log_in(login)",
@@ -392,12 +400,27 @@ def test_what_cannot_be_enforced_or_stored_is_named_and_refused():
 def test_up_upgrade_and_the_fixture_name_the_field(bank_of):
     bank, body = bank_of("balance: int = 0"), "source: pydantic.FilePath | None = None"
     head, named = HEAD.format("int"), "Account.source cannot be enforced"
-    assert named in str(bank.plan(body, head).warnings)
+    assert named in str(bank.plan(body, head).unreadable)
     (path := bank.path.with_stem(f"{bank.path.stem}_new")).write_text(f"{head}    {body}\n")
     invalidate_caches()
     assert named in str(warnings_of(path.stem))
-    with pytest.warns(UserWarning, match=named):
+    with pytest.raises(ConfigurationError, match=named):
         LocalCluster().open(sys.modules[path.stem].Account, "a")
+
+
+@pytest.mark.skipif(sys.version_info >= (3, 14), reason="pydantic.v1 does not run there")
+def test_pydantic_1_is_refused_by_the_name_of_its_place():
+    first = import_module("pydantic.v1")
+    for hint in (first.PositiveInt, Annotated[int, first.Field(le=5)], list[first.create_model("Old", count=1)]):
+
+        @quorate.replicated
+        class Shop:
+            def pay(self, amount: hint) -> None:
+                pass
+
+        assert "Shop.pay(amount) cannot be enforced, as it uses `pydantic.v1`" in str(
+            unenforceable({"": class_info(Shop)})
+        )
 
 
 class Quota(pydantic.BaseModel):
@@ -416,4 +439,4 @@ def test_a_value_of_a_pydantic_class_needs_no_import():
     disk, quota = replica_of(Disk).open(Disk, "a"), Quota(size="1KiB")
     assert disk.limit(quota) == "1.0KiB"
     with pytest.raises(AttributeError, match="ByteSize"):
-        replica_of(Disk, activated_in=5).open(Disk, "a").limit(quota)
+        replica_of(Disk, activated_in=5, state_format=6).open(Disk, "a").limit(quota)

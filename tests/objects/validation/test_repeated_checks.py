@@ -1,11 +1,8 @@
 """A check that the replicas repeat has no effects, refuses no valid code, and gives one verdict in every process."""
 
-import subprocess
-import sys
 from collections.abc import Iterable
-from dataclasses import InitVar, dataclass, field
+from dataclasses import dataclass, field
 from datetime import date
-from functools import cache
 from itertools import count
 from typing import Annotated
 
@@ -13,8 +10,7 @@ import pydantic
 import pytest
 
 import quorate
-from objects.validation.test_constraints import TOMORROW, YESTERDAY, replica_of
-from quorate.objects.validation.judged import watch_constructor
+from objects.validation.test_constraints import ALWAYS, TOMORROW, YESTERDAY, replica_of
 
 
 @quorate.replicated
@@ -30,6 +26,7 @@ class Stock:
         return self.made, len(self.ids), quorate.call_later(1, self.remind)
 
 
+@ALWAYS
 @dataclass
 class Order:
     count: int
@@ -106,276 +103,133 @@ def test_only_the_constraints_judge_what_a_method_passes_on():
             adder.pass_uncheckable(is_nested)
 
 
-def within_limit(count, info):
-    if count > info.context["limit"]:
-        raise ValueError("too many")
-    return count
-
-
-class Limited(pydantic.BaseModel):
-    count: Annotated[int, pydantic.Field(ge=0), pydantic.AfterValidator(within_limit)] = 0
-
-
 def known_code(code):
     return {"de": "de", "fr": "fr"}[code]
 
 
-def short_code(code):
-    if len(code) > 2:
-        raise TypeError("too long")
-    return code
-
-
-class Coded(pydantic.BaseModel):
-    known: Annotated[str, pydantic.BeforeValidator(known_code)] = ""
-    short: Annotated[str, pydantic.BeforeValidator(short_code)] = ""
-    count: int = 0
-    day: Annotated[date | None, pydantic.BeforeValidator(lambda text: text and date.fromisoformat(text))] = None
-
-
-class CheckedInput(pydantic.BaseModel):
-    count: int
-
-    @pydantic.model_validator(mode="before")
-    @classmethod
-    def _check(cls, data):
-        if data["count"] < 0:
-            raise TypeError("negative")
-        return data
-
-
-@dataclass
-class Capped:
-    count: int
-    cap: InitVar[int | None] = 3
-
-    def __post_init__(self, cap):
-        if self.count < 0:
-            raise TypeError("negative")
-        if cap and self.count > cap:
-            raise ValueError("too many")
-
-
-def holder_of(make):
-    @quorate.replicated
-    class Holder:
-        record: type(make()) | None = None
-
-        def fill(self) -> None:
-            self.record = make()
-
-        def assign(self, name: str, value: object) -> None:
-            setattr(self.record, name, value)
-
-    (holder := replica_of(Holder).open(Holder, "a")).fill()
-    return holder
+class Coded(pydantic.BaseModel, revalidate_instances="always"):
+    code: Annotated[str, pydantic.BeforeValidator(known_code)] = "de"
 
 
 class Tagged(pydantic.BaseModel):
-    tags: list[str]
-
-    @pydantic.field_validator("tags", mode="before")
-    @classmethod
-    def _split(cls, text):
-        tags = text.split(",")
-        assert "bad" not in tags
-        return tags
+    tags: Annotated[list[pydantic.constr(max_length=3)], pydantic.BeforeValidator(lambda text: text.split(","))]
 
 
-class SplitInput(pydantic.BaseModel):
-    tags: list[str]
-
-    @pydantic.model_validator(mode="before")
-    @classmethod
-    def _split(cls, data):
-        tags = data["tags"].split(",")
-        assert "bad" not in tags
-        return {"tags": tags}
+class Comment(pydantic.BaseModel):
+    text: Annotated[str, pydantic.AfterValidator(lambda text: text.strip("<>"))]
 
 
-class SplitByInit(pydantic.BaseModel):
-    tags: list[str]
-
-    def __init__(self, text):
-        super().__init__(tags=text.split(","))
-        assert "bad" not in self.tags
+class Thread(pydantic.BaseModel):
+    tagged: pydantic.SkipValidation[Tagged]
+    comment: Comment
 
 
 @dataclass
-class SplitByHook:
-    tags: list[str] | str
+class Doubled:
+    count: int
 
     def __post_init__(self):
-        self.tags = self.tags.split(",")
-        assert "bad" not in self.tags
+        self.count *= 2
 
 
-@pytest.mark.parametrize(
-    ("make", "name", "value"),
-    [
-        (lambda: Tagged(tags="a,b"), "tags", ["a", "bad"]),
-        (lambda: SplitInput(tags="a,b"), "tags", ["a", "bad"]),
-        (lambda: SplitByInit("a,b"), "tags", ["a", "bad"]),
-        (lambda: SplitByHook("a,b"), "tags", ["a", "bad"]),
-        (lambda: Limited.model_validate({"count": 1}, context={"limit": 5}), "count", 6),
-        (lambda: Coded(day="2030-01-01"), "day", date(2031, 1, 1)),
-    ],
-)
-def test_a_change_is_refused_if_its_check_cannot_run_to_its_end(make, name, value):
-    holder = holder_of(make)
-    with pytest.raises(TypeError, match=r"replicas check a \w+ again.*accept"):
-        holder.assign(name, value)
-    holder.fill()
+class Login(pydantic.BaseModel):
+    pin: str = pydantic.Field(min_length=4, exclude=True)
+    day: Annotated[date, pydantic.PlainSerializer(lambda day: day.year)] = TOMORROW
+    key: pydantic.Base64Bytes = b""
 
 
-class Tolerant(pydantic.BaseModel, extra="allow"):
-    __pydantic_extra__: dict[str, pydantic.PositiveInt]
-    tags: list[str]
+class Templates:
+    tagged = None
 
-    @pydantic.field_validator("tags", mode="before")
-    @classmethod
-    def _split(cls, tags):
-        tags = tags.split(",") if isinstance(tags, str) else tags
-        assert "bad" not in tags
-        return tags
+    def get(self):
+        self.tagged = self.tagged or Tagged(tags="a,b")
+        return self.tagged.model_copy(deep=True)
 
 
-@pytest.mark.parametrize(
-    ("make", "name", "valid", "invalid", "error"),
-    [
-        (Coded, "known", "fr", "xx", KeyError),
-        (lambda: Coded(known="de"), "known", "fr", "xx", KeyError),
-        (Coded, "short", "fr", "long", TypeError),
-        (lambda: CheckedInput(count=1), "count", 2, -1, TypeError),
-        (lambda: Tolerant(tags="a,b"), "tags", ["a"], ["a", "bad"], pydantic.ValidationError),
-        (lambda: Tolerant(tags="a,b"), "extra", 1, -1, pydantic.ValidationError),
-        (lambda: Capped(1, 10), "count", 5, -1, TypeError),
-    ],
-)
-def test_a_refusal_counts_whatever_its_exception(make, name, valid, invalid, error):
-    holder = holder_of(make)
-    for _ in range(2):
-        with pytest.raises(error):
-            holder.assign(name, invalid)
-        holder.assign(name, valid)
+TEMPLATES = Templates()
 
-
-def test_a_watched_hook_hides_no_override():
-    @dataclass
-    class Base:
-        count: int
-
-        def __post_init__(self):
-            pass
-
-    class Positive(Base):
-        def __post_init__(self):
-            assert self.count > 0
-
-    class Plain(Base):
-        pass
-
-    class Both(Plain, Positive):
-        pass
-
-    for cls in (Plain, Both):
-        watch_constructor(cls, True)
-    with pytest.raises(AssertionError):
-        Both(0)
-
-
-class Hashed(pydantic.BaseModel):
-    password: Annotated[str, pydantic.Field(max_length=30), pydantic.AfterValidator(lambda text: text * 10)]
-
-
-@cache
-def cached_account():
-    return Hashed(password="secret")
-
-
-class Accounts:
-    @staticmethod
-    @cache
-    def guest():
-        return Hashed(password="guest")
-
-
-@pytest.mark.parametrize("make", [cached_account, Accounts.guest])
-def test_a_cached_record_gets_one_verdict_in_a_cold_and_in_a_warm_process(make):
-    @quorate.replicated
-    class Holder:
-        record: Hashed | None = None
-
-        def fill(self) -> None:
-            self.record = make().model_copy()
-
-    make.cache_clear()
-    for _ in range(2):
-        with pytest.raises(pydantic.ValidationError, match="at most 30"):
-            replica_of(Holder).open(Holder, "a").fill()
-
-
-SCRIPT = """
-import pydantic, quorate
-from quorate.testing import LocalCluster
-
-class Limited(pydantic.BaseModel):
-    count: int
-    def model_post_init(self, context):
-        assert self.count <= context["limit"]
-
-    @pydantic.field_validator("count")
-    @classmethod
-    def _double(cls, count):
-        assert count == 1
-        return 2
 
 @quorate.replicated
-class Holder:
-    record: Limited | None = None
-    def fill(self) -> None:
-        self.record = Limited.model_validate({"count": 1}, context={"limit": 5})
+class Desk:
+    coded: Coded = Coded()
+    tagged: Tagged | None = None
 
-LocalCluster().open(Holder, "a").fill()
-"""
+    def take(self, value: object) -> None:
+        pass
+
+    def trust(self, both: tuple[pydantic.SkipValidation[Tagged], Comment]) -> None:
+        pass
+
+    def recode(self, code: str) -> None:
+        self.coded.code = code
+
+    def from_template(self) -> None:
+        self.tagged = TEMPLATES.get()
 
 
-def test_the_classes_of_a_script_are_the_users_own(tmp_path):
-    (path := tmp_path / "script.py").write_text(SCRIPT)
-    assert subprocess.run([sys.executable, path], capture_output=True, check=False).stderr == b""
+def test_an_argument_has_to_pass_its_own_checks_and_come_out_equal():
+    desk = replica_of(Desk).open(Desk, "a")
+    for valid in (Comment(text="<b>"), Doubled(0), Login(pin="1234", day=YESTERDAY), Login(pin="1234", key="aGVsbG8=")):
+        desk.take(valid)
+    for invalid, why in [
+        (Comment.model_construct(text="<b>"), "would change its `text`"),
+        (Doubled(1), "would change its `count`"),
+        (Tagged(tags="a,b"), "SkipValidation"),
+        (Login.model_construct(pin="1"), "at least 4"),
+    ]:
+        with pytest.raises((TypeError, ValueError), match=why):
+            desk.take([invalid])
 
+
+def test_skip_validation_turns_off_only_the_repetition_of_its_own_records():
+    desk = replica_of(Desk).open(Desk, "a")
+    for call in (lambda *both: desk.trust(both), lambda one, other: desk.take(Thread(tagged=one, comment=other))):
+        call(Tagged(tags="a,b"), Comment(text="a"))
+        with pytest.raises(pydantic.ValidationError, match="at most 3"):
+            call(Tagged.model_construct(tags=["long"]), Comment(text="a"))
+        with pytest.raises(TypeError, match="would change"):
+            call(Tagged(tags="a,b"), Comment.model_construct(text="<b>"))
+
+
+def test_a_refusal_counts_whatever_its_exception():
+    desk = replica_of(Desk).open(Desk, "a")
+    for _ in range(2):
+        with pytest.raises(KeyError):
+            desk.recode("xx")
+        desk.recode("fr")
+
+
+def test_a_cached_record_gets_one_verdict_in_a_cold_and_in_a_warm_process():
+    TEMPLATES.tagged = None
+    for _ in range(2):
+        replica = replica_of(Desk)
+        replica.open(Desk, "a").from_template()
+
+
+CALENDAR = """
+import datetime, pydantic, quorate
 
 DUE = pydantic.TypeAdapter(list[pydantic.FutureDate])
 
-
 @pydantic.validate_call
-def born_on(day: pydantic.PastDate) -> date:
-    return day
-
+def born_on(day: pydantic.PastDate) -> None:
+    pass
 
 @quorate.replicated
-class Calendar:
-    def adapt(self, day: date) -> None:
-        DUE.validate_python([day])
-
-    def adapt_anew(self, day: date) -> None:
-        pydantic.TypeAdapter(pydantic.FutureDate).validate_json(f'"{day}"')
-
-    def call(self, day: date) -> None:
-        born_on(day)
+class Account:
+    def do(self, code: str, day: datetime.date) -> None:
+        eval(code)
+"""
 
 
-def test_adapters_and_validated_calls_see_the_agreed_time():
-    calendar = replica_of(Calendar).open(Calendar, "a")
-    for method, valid, invalid in [
-        (calendar.adapt, TOMORROW, YESTERDAY),
-        (calendar.adapt_anew, TOMORROW, YESTERDAY),
-        (calendar.call, YESTERDAY, TOMORROW),
+def test_adapters_and_validated_calls_see_the_agreed_time(bank_of):
+    bank = bank_of("", CALENDAR)
+    bank.time = replica_of(Desk).time
+    for code, valid, invalid in [
+        ("DUE.validate_python([day])", TOMORROW, YESTERDAY),
+        ("pydantic.TypeAdapter(pydantic.FutureDate).validate_python(day)", TOMORROW, YESTERDAY),
+        ("born_on(day)", YESTERDAY, TOMORROW),
     ]:
-        method(valid)
+        bank["a"].do(code, valid)
         with pytest.raises(pydantic.ValidationError, match="Date should be"):
-            method(invalid)
-    assert DUE.validate_python([YESTERDAY]) == [YESTERDAY]
-    old = (replica := replica_of(Calendar, activated_in=5)).open(Calendar, "a")
-    replica.state_format = 5
-    old.adapt(YESTERDAY)
+            bank["a"].do(code, invalid)

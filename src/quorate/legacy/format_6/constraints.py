@@ -33,6 +33,7 @@ from quorate.legacy.format_6.judged import (
 from quorate.legacy.format_6.validators import Limit, Validator, checks_more_than_types
 from quorate.legacy.format_6.violations import is_no_worse
 from quorate.objects.call_context import current_call_context
+from quorate.objects.validation.record_checks import fails_on_its_own
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import (
     declares_check,
@@ -312,14 +313,6 @@ def _field_of(make: Callable[[], Any], name: str) -> Any:
 
 def _validate_attribute(field: Any, made: Any) -> None:
     field.validator(made, field, getattr(made, field.name))
-
-
-def fails_on_its_own(layout: Layout) -> TypeError:
-    """The error for a check that expects its input in another form than it leaves it in."""
-    return TypeError(
-        f"replicas check a {layout.name} again, and its `__post_init__` or a validator fails on what it has made "
-        "itself: let it accept that"
-    )
 
 
 def _accepts(validate: Callable[[Any], None], made: Any) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Collection
+from copy import copy
 from functools import cached_property, partial
 from typing import Any, Final, get_args
 
@@ -13,32 +14,16 @@ from quorate.legacy.format_6.constraints import Check, Checks
 from quorate.legacy.format_6.judged import Judged, repeating, running, watch_constructor
 from quorate.legacy.format_6.validators import Validator
 from quorate.objects.containers.base import Contents
+from quorate.objects.declaration.annotated import annotation_of
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import Method
 from quorate.objects.json.pydantic_json import json_validator
+from quorate.objects.rows import Entry
 from quorate.objects.validation.inner_calls import Function, guard, guarded, list_iterator
 from quorate.objects.values import codec
-from quorate.objects.values.annotations import with_default
 from quorate.objects.values.hints import ANY, classes_of
 from quorate.objects.values.instances import module_of
 from quorate.objects.values.scopes import Scope
-
-_split: Final = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
-
-
-def annotation_of(info: ClassInfo, field: str) -> Any:
-    """The whole annotation of a field, with its constraints."""
-    default = getattr(info.cls, field)
-    return with_default(info.hints[field], default.default if isinstance(default, dataclasses.Field) else default)
-
-
-def unchanged_fields(header: bytes, old: bytes, new: bytes) -> set[str]:
-    """The fields with the same encoding in two rows of the version with *header*. One that refers to another field's
-    value may have changed with that."""
-    if not (old.startswith(header) and new.startswith(header)):
-        return set()
-    before, after = (_split(row[len(header) :]) for row in (old, new))
-    return {name for name, raw in after.items() if raw == before.get(name) and not codec.may_refer(bytes(raw))}
 
 
 class CallChecks:
@@ -65,9 +50,16 @@ class CallChecks:
         guarded.checks.clear()
 
 
+def _note_loaded(contents: Contents, entry: Entry) -> None:
+    if contents.check is not None and (judged := running.judged) is not None:
+        judged.unread_values.append(partial(contents.try_to_read, copy(entry)))
+
+
 class Enforcement:
     """The checks of one class in a version of state format 6. A battery checks only its arguments, as it
     must be able to hand out what it has accepted."""
+
+    validator_class: Final = Validator
 
     def __init__(self, info: ClassInfo, scope: Scope, own_packages: Collection[str]) -> None:
         self._info: Final = info
@@ -95,6 +87,10 @@ class Enforcement:
     def checks_calls(self) -> bool:
         """Whether `check_call` has anything to do."""
         return bool(self._passed)
+
+    def during_call(self, arguments: dict[str, Any] | msgspec.Raw) -> CallChecks:
+        """Return the context manager for a call with these arguments."""
+        return CallChecks(self, arguments)
 
     def watch(self, instance: object, stored: Callable[[], Any], *, is_opened: bool) -> None:
         """Note an object that the running call uses. *stored* returns its fields as they were loaded."""
@@ -177,7 +173,7 @@ class Enforcement:
         if method.function not in self._in_json:
             hints = method.annotations.items()
             self._in_json[method.function] = {
-                name: json_validator(one, f"{method.title}({name})") for name, one in hints
+                name: json_validator(Validator, one, f"{method.title}({name})") for name, one in hints
             }
         return self._in_json[method.function]
 
@@ -221,7 +217,7 @@ class Enforcement:
     def with_checks(self, contents: Contents, name: str) -> Contents:
         """Add the checks of a container's keys and entries."""
         of_key, of_entry = self._checks_of_container(name)
-        return dataclasses.replace(contents, key_check=of_key, check=of_entry)
+        return dataclasses.replace(contents, key_check=of_key, check=of_entry, on_load=_note_loaded)  # type: ignore[arg-type]
 
     def _checks_of_container(self, name: str) -> tuple[Check | None, Check | None]:
         info, title = self._info, self._title(name)

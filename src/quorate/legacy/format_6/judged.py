@@ -12,12 +12,11 @@ from contextlib import contextmanager, suppress
 from functools import cache, partial, wraps
 from importlib import _bootstrap, import_module
 from itertools import islice
-from random import Random
 from threading import local
 from typing import Any, Final, NamedTuple
 
 from quorate.legacy.format_6.validators import Schema, fields_in, own_nodes, replace_validator, with_agreed_time
-from quorate.objects.call_context import dry_run
+from quorate.objects.validation import repetition
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import is_pydantic_class
 from quorate.objects.values.instances import EXTRA, layout_of
@@ -104,33 +103,21 @@ class Judged:
 
 class _Running(local):
     judged: Judged | None = None
-    entropy: _Entropy | None = None
 
 
 running: Final = _Running()
-"""The `Judged` of the running call. While a check is repeated, `entropy` stands in for the machine's."""
+"""The `Judged` of the running call."""
 
 
 @contextmanager
 def repeating() -> Iterator[None]:
     """Repeat checks on a copy. What they make is discarded, so an id from `uuid4` need not be unpredictable."""
-    before = running.judged, running.entropy
-    running.judged, running.entropy = None, _Entropy()
+    before, running.judged = running.judged, None
     try:
-        with dry_run():
+        with repetition.repeating():
             yield
     finally:
-        running.judged, running.entropy = before
-
-
-class _Entropy:
-    """Few checks draw any, so it does without the cost of seeding a generator."""
-
-    _draws = 0
-
-    def randbytes(self, size: int) -> bytes:
-        self._draws += 1
-        return Random(self._draws).randbytes(size)
+        running.judged = before
 
 
 @cache

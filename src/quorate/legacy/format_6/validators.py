@@ -15,6 +15,7 @@ from typing import Annotated, Any, Final, Union, get_args, get_origin
 
 from quorate import features
 from quorate.objects.call_context import current_call_context, has_feature
+from quorate.objects.validation.releases import release_problem
 from quorate.objects.values.annotations import declares_check, hints_within, is_pydantic_class, notes_of
 from quorate.objects.values.records import init_variables_of
 
@@ -124,6 +125,10 @@ class Validator:
         """Whether validating runs no function in Python, and so changes nothing."""
         kinds = ("function", "model", "dataclass", "call")
         return not self.problem and not any(node["type"].startswith(kinds) for node in nodes_of(self.schema))
+
+    def takes_instances_of(self, cls: type) -> bool:
+        """Whether this validator cannot make a record of this class from its fields."""
+        return False
 
     def dump(self, value: Any) -> Any:
         """Return the input from which pydantic would make *value*, such as the text of a `Json` field."""
@@ -286,7 +291,7 @@ class _AgreedValidator:
             return self
         validator = self._slot.__get__(holder) if self._slot else vars(holder)[self._name]
         is_agreed = current_call_context() is not None and has_feature(features.DECLARED_CHECKS)
-        return _agreed_variant(validator) if is_agreed else validator
+        return _agreed_variant(validator) if is_agreed and not has_feature(features.PLAIN_RECORDS) else validator
 
 
 @lru_cache(maxsize=1024)
@@ -301,7 +306,7 @@ def _agreed_variant(validator: Any) -> Any:
 
 def agree_on_time_in_adapters() -> None:
     """Let `TypeAdapter` and `validate_call` compare with the agreed time, if pydantic is in use."""
-    for module, cls, name in _KEEP_VALIDATORS if "pydantic" in sys.modules else ():
+    for module, cls, name in _KEEP_VALIDATORS if "pydantic" in sys.modules and not release_problem() else ():
         holder = getattr(import_module(module), cls)
         if not isinstance(slot := vars(holder).get(name), _AgreedValidator):
             setattr(holder, name, _AgreedValidator(name, slot))

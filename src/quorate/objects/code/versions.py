@@ -20,13 +20,16 @@ from pathlib import Path
 from types import ModuleType
 from typing import Final
 
+from quorate import features
 from quorate.errors import NotReady
 from quorate.objects.code.archive import IMPORTS, NO_IMPORTS, Archive, folder_of, version_of
 from quorate.objects.code.kept_files import KeptFiles
 from quorate.objects.code.libraries import note_imports
 from quorate.objects.code.modules import Modules, taken_names
 from quorate.objects.code.sources import is_whole, root_of, whole_source
+from quorate.objects.declaration.annotated import require_pydantic
 from quorate.objects.declaration.classes import ClassInfo, namesakes_in
+from quorate.objects.validation.clocks import names_clock, replace_clocks
 
 _START_NS: Final = 10 * 10**9
 """Maximum time that a replica of an older release is assumed to take from its start to archiving its code version."""
@@ -95,6 +98,9 @@ class Versions:
         """The version with which the replica started."""
         self._taken = taken_names(root_of(path))  # once, so that it does not depend on the versions that came before
         self._known: dict[str, tuple[Modules, dict[str, ClassInfo]]] = {}
+        self._state_format = 0
+        self._outdated: set[str] = set()
+        """The known versions that have to be imported anew."""
         if kept is None:
             modules = Modules(KeptFiles(name, path, source, self._taken, is_sealed=is_whole(source)))
             modules.adopt()
@@ -108,8 +114,24 @@ class Versions:
             with suppress(OSError):  # for live backups on this machine, and for a downgrade; it may be read-only
                 stage(self._path, self._source)
 
+    def use_format(self, state_format: int) -> bool:
+        """Note the state format in force, and return whether a version has to be imported anew for it.
+
+        Format 7 needs classes without the patches of format 6. And a module that builds validators with pydantic's
+        clock types has to run after those are replaced, which would change the results of earlier formats.
+        """
+        before, self._state_format = self._state_format, state_format
+        if not before < features.PLAIN_RECORDS <= state_format:
+            return False
+        is_patched = before == features.DECLARED_CHECKS
+        self._outdated = {one for one in self._known if is_patched or names_clock(self.sources(one).values())}
+        return bool(self._outdated)
+
     def class_infos(self, version: str) -> dict[str, ClassInfo]:
         """Activate a version's modules and return its classes. Raises NotReady if it is missing or cannot be loaded."""
+        if version in self._outdated:
+            self.load_again(version)
+            self._outdated.remove(version)
         if version not in self._known:
             self._known[version] = self._load(version)
             with suppress(OSError):  # a replica tries again, and reports it
@@ -126,11 +148,11 @@ class Versions:
         """Return the sources that a loaded version's digest covers, by module."""
         return self._known[version][0].files.digested
 
-    def load_again(self) -> None:
-        """Reload the current version as a running replica would: from the archive alone, with a version already
+    def load_again(self, version: str) -> None:
+        """Reload a version as a running replica would: from the archive alone, with a version already
         imported. Raises NotReady."""
-        self._known[self.present][0].disown()
-        self._known[self.present] = self._load(self.present)
+        self._known[version][0].disown()
+        self._known[version] = self._load(version)
 
     def _class_infos_in(self, modules: Modules) -> dict[str, ClassInfo]:
         infos, files = self._class_infos_of(modules.load()), modules.files
@@ -157,9 +179,12 @@ class Versions:
             )
         whole = self.archive.with_imports(source)
         modules = Modules(KeptFiles(self._name, self._path, whole, self._taken, is_sealed=is_whole(source)))
+        if self._state_format >= features.PLAIN_RECORDS and names_clock([whole]):
+            replace_clocks()
         try:
             infos = self._class_infos_in(modules)
             for info in infos.values():
+                require_pydantic(info)
                 info.check()
         except (Exception, SystemExit) as error:  # may be local to this machine, so never a result
             raise NotReady(f"version {version} of {self._path.name} cannot be used: {error}{mend}") from error

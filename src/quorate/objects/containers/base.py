@@ -7,7 +7,7 @@ garbage-collected later (`objects.rows`).
 from __future__ import annotations
 
 from collections.abc import Callable
-from copy import copy, deepcopy
+from copy import deepcopy
 from dataclasses import dataclass
 from functools import cached_property, partial
 from operator import is_
@@ -21,9 +21,8 @@ from quorate.objects.call_context import has_feature
 from quorate.objects.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
 from quorate.objects.validation.constraints import Check
-from quorate.objects.validation.judged import running
 from quorate.objects.values import codec
-from quorate.objects.values.floats import warn_of_floats
+from quorate.objects.values.floats import refuse_floats
 from quorate.objects.values.hints import ANY, Strictly, Type, TypeMismatch, check_classes, classes_of, type_of
 from quorate.objects.values.scopes import OpenScope, Scope
 from quorate.objects.values.typed import NO_CODEC, UNHANDLED, TypedCodec
@@ -70,6 +69,10 @@ class Contents:
     check: Check | None = None
     """What a changed entry must satisfy beyond its type (`objects.declaration.enforcement`)."""
     key_check: Check | None = None
+    refuses_floats: bool = False
+    """Whether a `float` is refused for a `Decimal`."""
+    on_load: Callable[[Contents, Entry], None] | None = None
+    """Tells the checks of state format 6 of each entry that a call reads."""
 
     @cached_property
     def stamp(self) -> tuple[int, int]:
@@ -107,6 +110,10 @@ class Contents:
             ) from None
         return value
 
+    def reader_of(self, entry: Entry) -> Callable[[], Any] | None:
+        """Return a function that decodes an entry, or None if it is new."""
+        return None if entry.stamp == NEW else partial(self.try_to_read, entry)
+
     def _read_with_classes(self, entry: Entry) -> tuple[Any, str]:
         if entry.stamp is None:
             return self.value.read_format_2(entry.value), ""
@@ -140,8 +147,6 @@ class Contents:
             raise TypeError(f"this field holds something else: {mismatch.at(self.title + '[...]')}") from None
         except TypeError as error:
             raise TypeError(f"an entry of {self.title} cannot be stored: {error}") from None
-        if owners is not None:
-            warn_of_floats(self.value, value, f"{self.title}[...]")
         return written
 
     def read_plain(self, entry: Entry) -> Any:
@@ -214,13 +219,15 @@ class Container:
             if snapshot is not None and (not snapshot or _matches(value, contents.typed.frozen_fields, snapshot)):
                 continue
             entry = self._entries.get(place) or self._known(place)
-            written = contents.typed.write(value, owners, contents.title) or self._write(value, owners)
+            written = (typed := contents.typed.write(value, owners, contents.title)) or self._write(value, owners)
             if entry.value == (raw := msgspec.Raw(written)) and entry.stamp == stamp:
                 continue
             is_forced = not only_changes and (place in current or not has_feature(features.READS_NEVER_WRITE))
             if is_forced or entry.stamp == NEW or not self._means_the_same(entry, written):
+                if not typed and contents.refuses_floats:  # no typed codec takes one
+                    refuse_floats(contents.value, value, f"{contents.title}[...]", contents.reader_of(entry))
                 if (check := contents.check) is not None and not check.passes(value):
-                    check.enforce(value, None if entry.stamp == NEW else partial(contents.try_to_read, entry))
+                    check.enforce(value, contents.reader_of(entry))
                 entry.value, entry.stamp = raw, stamp
                 self._put(place, entry)
 
@@ -269,8 +276,8 @@ class Container:
         if type(value) in codec.ATOMS and value == value and not is_migrated:  # `in` finds a NaN only by identity
             return value
         self._live[place] = value
-        if contents.check is not None and (judged := running.judged) is not None:
-            judged.unread_values.append(partial(contents.try_to_read, copy(entry)))
+        if contents.on_load is not None:
+            contents.on_load(contents, entry)
         snapshot = None
         if is_current:
             if typed.is_immutable:

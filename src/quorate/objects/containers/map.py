@@ -30,6 +30,7 @@ from msgspec.structs import replace
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
 from quorate.objects.rows import ALIAS, Entry, Rows, discard, encode, new_prefix, read_entry
 from quorate.objects.values import codec
+from quorate.objects.values.floats import refuse_floats
 from quorate.objects.values.forms import EVERY_SECOND, Form, add_form, paired, pairs_in_a_row
 from quorate.objects.values.hints import VARIABLE, TypeMismatch
 from quorate.objects.values.instances import StandIn, member_name, parts_of
@@ -269,6 +270,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         is_copy = contents.key is VARIABLE or contents.is_lenient or not self.is_attached
         if written and not is_copy and codec.may_change(key):
             raise TypeError(f"a key of {contents.title} can be changed in place, which would be lost: make it frozen")
+        if written and contents.refuses_floats:
+            refuse_floats(contents.key, key, f"{contents.title}.keys()")
         if contents.key_check is not None and not contents.key_check.passes(key):
             contents.key_check.enforce(key)
         if head.last is None:

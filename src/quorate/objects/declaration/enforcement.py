@@ -4,32 +4,26 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Collection
+from contextlib import AbstractContextManager, nullcontext
 from functools import cached_property, partial
 from typing import Any, Final, get_args
 
 import msgspec
 
 from quorate.objects.containers.base import Contents
+from quorate.objects.declaration.annotated import annotation_of
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import Method
 from quorate.objects.json.pydantic_json import json_validator
 from quorate.objects.validation.constraints import Check, Checks
 from quorate.objects.validation.inner_calls import Function, guard, guarded, list_iterator
-from quorate.objects.validation.judged import Judged, repeating, running, watch_constructor
 from quorate.objects.validation.validators import Validator
 from quorate.objects.values import codec
-from quorate.objects.values.annotations import with_default
-from quorate.objects.values.hints import ANY, classes_of
-from quorate.objects.values.instances import module_of
+from quorate.objects.values.floats import refuse_floats
+from quorate.objects.values.hints import ANY, TypeMismatch, classes_of
 from quorate.objects.values.scopes import Scope
 
 _split: Final = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
-
-
-def annotation_of(info: ClassInfo, field: str) -> Any:
-    """The whole annotation of a field, with its constraints."""
-    default = getattr(info.cls, field)
-    return with_default(info.hints[field], default.default if isinstance(default, dataclasses.Field) else default)
 
 
 def unchanged_fields(header: bytes, old: bytes, new: bytes) -> set[str]:
@@ -41,42 +35,30 @@ def unchanged_fields(header: bytes, old: bytes, new: bytes) -> set[str]:
     return {name for name, raw in after.items() if raw == before.get(name) and not codec.may_refer(bytes(raw))}
 
 
-class CallChecks:
-    """A context manager for the time in which a call with these *arguments* runs and is stored. Pass their encoding if
-    there is one: making it runs the hooks of their classes, which the fast path does not."""
-
-    def __init__(self, enforcement: Enforcement | None, arguments: dict[str, Any] | msgspec.Raw) -> None:
-        self._judged = Judged() if enforcement is not None and enforcement.checks_records else None
-        if self._judged is None:
-            return
-        try:
-            written = codec.write(arguments) if isinstance(arguments, dict) else bytes(arguments)
-        except MemoryError:
-            raise
-        except Exception:  # noqa: BLE001 - such arguments cannot be stored, but the fast path lets the method use them
-            return
-        self._judged.unread_arguments.append(written)
-
-    def __enter__(self) -> None:
-        running.judged = self._judged
-
-    def __exit__(self, *_: object) -> None:
-        running.judged = None
-        guarded.checks.clear()
+def _check_all(method: Method, bound: dict[str, Any], checks: dict[str, Check]) -> None:
+    for name in (name for name in method.types if name in bound):
+        if (declared := method.bounded_types[name]) is not method.types[name] and bound[name] is not None:
+            try:
+                declared.check(bound[name])
+            except TypeMismatch as mismatch:
+                raise TypeError(f"{method.title}: {mismatch.at(name)}") from None
+        refuse_floats(declared, bound[name], f"{method.title}({name})")
+        if name in checks and not checks[name].passes(bound[name]):
+            checks[name].enforce(bound[name])
 
 
 class Enforcement:
-    """The checks of one class in a version of state format 6. A battery checks only its arguments, as it
-    must be able to hand out what it has accepted."""
+    """The checks of one class. A battery checks only its arguments, as it must be able to hand out what it has
+    accepted."""
 
-    def __init__(self, info: ClassInfo, scope: Scope, own_packages: Collection[str]) -> None:
+    validator_class: Final = Validator
+
+    def __init__(self, info: ClassInfo, scope: Scope) -> None:
         self._info: Final = info
         self._arriving: Final = Checks(scope, is_for_arguments=True)
         self._stored: Final = Checks(scope, is_for_arguments=False)
         self._parameters: Final[dict[object, dict[str, Check]]] = {}
         self._in_json: Final[dict[object, dict[str, Validator | None]]] = {}
-        for cls in info.classes:
-            watch_constructor(cls, module_of(cls).partition(".")[0] in own_packages)
         methods = () if info.is_battery else info.methods.values()
         self._passed: Final = {one.function: (one, checks) for one in methods if (checks := self._checks_within(one))}
         for name in (name for name, method in info.methods.items() if method.function in self._passed):
@@ -96,12 +78,14 @@ class Enforcement:
         """Whether `check_call` has anything to do."""
         return bool(self._passed)
 
+    def during_call(self, arguments: dict[str, Any] | msgspec.Raw) -> AbstractContextManager[None]:
+        """Return the context manager for a call with these arguments. Only state format 6 needs one."""
+        return nullcontext()
+
     def watch(self, instance: object, stored: Callable[[], Any], *, is_opened: bool) -> None:
-        """Note an object that the running call uses. *stored* returns its fields as they were loaded."""
+        """Note an object that the running call uses. Only state format 6 needs its *stored* fields."""
         if self._passed:
             guarded.checks[id(instance)] = partial(self.check_call, is_opened=is_opened)
-        if self.fields and running.judged is not None:
-            running.judged.unread_values.append(stored)
 
     def run_alone(self, function: Function, instance: object, *arguments: Any) -> Any:
         """Run a method that uses no other object, as on the fast path."""
@@ -131,15 +115,9 @@ class Enforcement:
         arguments[: len(given)] = given.values()
 
     @property
-    def checks_records(self) -> bool:
-        """Whether any record of the service has checks that apply when it is stored."""
-        return self._stored.has_checked
-
-    @cached_property
     def is_quick(self) -> bool:
-        """Whether the checks of stored values usually pass without knowing what a call has made or loaded."""
-        entries = (check for name in self._info.containers for check in self._checks_of_container(name))
-        return all(check.is_quick for check in (*self.fields.values(), *entries) if check is not None)
+        """Whether the fast path may be used. It checks all fields, and not only those that a call has changed."""
+        return all(check.is_quick for check in self.fields.values())
 
     def parameters_of(self, method: Method) -> dict[str, Check]:
         """The checks of those parameters that have any."""
@@ -156,13 +134,14 @@ class Enforcement:
 
     def check_timer(self, method: Method, bound: dict[str, Any]) -> None:
         """Raise an error if the arguments of a timer violate a check. Their records count as stored ones."""
-        for name, check in self._parameters_of(method, self._stored).items():
-            if name in bound and not check.passes(bound[name]):
-                check.enforce(bound[name])
+        _check_all(method, bound, self._parameters_of(method, self._stored))
 
     def quick_test_of(self, method: Method) -> Callable[[dict[str, Any]], bool] | None:
         """Return a test of arguments that runs no code of the user's, or None if they have no checks."""
         tests = [(name, check.passes) for name, check in self.parameters_of(method).items()]
+
+        if method.bounded_types is not method.types:
+            return lambda _: False
 
         def passes(bound: dict[str, Any]) -> bool:
             for name, test in tests:  # noqa: SIM110 - a generator costs more than the tests
@@ -177,22 +156,13 @@ class Enforcement:
         if method.function not in self._in_json:
             hints = method.annotations.items()
             self._in_json[method.function] = {
-                name: json_validator(one, f"{method.title}({name})") for name, one in hints
+                name: json_validator(Validator, one, f"{method.title}({name})") for name, one in hints
             }
         return self._in_json[method.function]
 
     def check_arguments(self, method: Method, bound: dict[str, Any], written: bytes) -> None:
-        """Raise an error if arguments of the right types, which were encoded as *written*, violate a check."""
-        checks = self.parameters_of(method).items()
-        doubtful = {name: check for name, check in checks if name in bound and not check.passes(bound[name])}
-        if not doubtful:
-            return
-        copy, records = self._arriving.copy(written)
-        with repeating():
-            for name, check in doubtful.items():
-                if check.constraint is not None:
-                    check.constraint.enforce(copy[name])
-        self._arriving.enforce_records(one._replace(missing=[]) if self._info.is_battery else one for one in records)
+        """Raise an error if arguments of the right types violate a check. Only format 6 needs them as *written*."""
+        _check_all(method, bound, self.parameters_of(method))
 
     @cached_property
     def fields(self) -> dict[str, Check]:
@@ -221,7 +191,7 @@ class Enforcement:
     def with_checks(self, contents: Contents, name: str) -> Contents:
         """Add the checks of a container's keys and entries."""
         of_key, of_entry = self._checks_of_container(name)
-        return dataclasses.replace(contents, key_check=of_key, check=of_entry)
+        return dataclasses.replace(contents, key_check=of_key, check=of_entry, refuses_floats=not self._info.is_battery)
 
     def _checks_of_container(self, name: str) -> tuple[Check | None, Check | None]:
         info, title = self._info, self._title(name)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Coroutine, Iterable, Iterator, MappingView, Sequence
 from copy import deepcopy
-from functools import partial
+from functools import cached_property, partial
 from itertools import takewhile
 from typing import Any, Final, NoReturn, cast, get_type_hints
 
@@ -16,7 +16,7 @@ from quorate.contract.nesting import call_nested
 from quorate.objects.call_context import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import with_default
-from quorate.objects.values.hints import ANY, Given, Strictly, Type, TypeMismatch, type_of
+from quorate.objects.values.hints import ANY, Given, Strictly, Type, TypeMismatch, bounds_in, type_of
 from quorate.objects.values.records import as_declared
 from quorate.objects.values.scopes import Scope
 
@@ -73,10 +73,17 @@ class Method:
         """The whole annotation of each parameter, with its constraints."""
         self.keywords: Final = tuple(one.name for one in parameters if one.kind is one.KEYWORD_ONLY)
         self.is_decorated: Final = hasattr(function, "__wrapped__") and function.__module__ != "quorate.batteries"
-        self._is_generic: Final = bool(given)
+        self._given: Final = given or {}
         self._mutable_defaults: Final = [name for name, value in self.defaults.items() if codec.may_change(value)]
         """Parameters whose default is copied for each call, as changes to it would not be stored. Sentinels keep their
         identity."""
+
+    @cached_property
+    def bounded_types(self) -> dict[str, Type]:
+        """Like `types`, with each type variable's bound in its place, as state format 7 has it."""
+        if not (bounds := bounds_in(self.hints.values())):
+            return self.types
+        return {name: type_of(self.hints.get(name, Any), {**bounds, **self._given}) for name in self.types}
 
     def bind(self, arguments: Sequence[Any], named: dict[str, Any]) -> dict[str, Any]:
         """Map a call's arguments to parameter names. Raises TypeError if the method does not take them."""
@@ -176,12 +183,12 @@ class Method:
         """
         is_battery = self.owner.__module__ == "quorate.batteries"
         read = partial(codec.read_answer, scope=scope, refuses_renames=not is_battery)
-        result, unfit = read(written) if self._is_generic else read(written, is_as_declared=self.returns.fits)
-        if self._is_generic:
+        result, unfit = read(written) if self._given else read(written, is_as_declared=self.returns.fits)
+        if self._given:
             result = self.returns.adapt(result, strictly=Strictly.BY_NAME)
             unfit = unfit and read(codec.write(result))[1]
         try:
-            if is_battery and self._is_generic:  # other results are unchecked, as in Python
+            if is_battery and self._given:  # other results are unchecked, as in Python
                 self.returns.check(result)
         except TypeMismatch as mismatch:
             raise TypeError(f"{mismatch.at(self.title + '()')}: open the object with the types that it holds") from None

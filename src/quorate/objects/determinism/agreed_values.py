@@ -22,7 +22,7 @@ from typing import Any, Final, NoReturn
 from quorate.objects import call_context
 from quorate.objects.determinism import interception
 from quorate.objects.determinism.interception import AttributePatch, Function, FunctionPatch, bound_builtins
-from quorate.objects.validation import judged
+from quorate.objects.validation import repetition
 
 _EXEMPT: Final = (
     *("importlib.", "_frozen_importlib.", "logging.", "tempfile.", "weakref.", "bdb."),
@@ -139,7 +139,7 @@ def _refuse(*_: object, **__: object) -> NoReturn:
 def _urandom(_: Function, size: int, /) -> bytes:
     """A library's `uuid4` is agreed, as tracers make their ids with it. Refusing it would fail the call only at
     replicas that have the tracer turned on. Other entropy may be for a key, which must never be predictable."""
-    if (stand_in := judged.running.entropy) is not None:
+    if (stand_in := repetition.running.entropy) is not None:
         return stand_in.randbytes(size)
     if next(_calling_frames()).f_code is not uuid.uuid4.__code__ or not _host().is_library(_calling_package()):
         _refuse()

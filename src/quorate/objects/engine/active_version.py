@@ -68,9 +68,13 @@ class ActiveVersion:
         and 2."""
         if self.confirmed_format == context.state_format:
             return self.registry if context.state_format >= features.TYPED_CLASSES else None
+        if self.versions is not None and self.versions.use_format(context.state_format):
+            self.registry = None
         self.follow()
         rows = ChangedRows(self.table)
         registry = self.serve(rows, context.state_format) if context.state_format >= features.TYPED_CLASSES else None
+        if registry is not None:
+            registry.agree_on_time(self.class_infos)
         if self.versions is not None:
             set_portable(registry is not None and registry.catalogue.is_portable)
         if self.version is not None and VERSION_KEY not in self.table:
@@ -105,12 +109,12 @@ class ActiveVersion:
         written = write_catalogue(catalogue)
         if written != row and catalogue.classes:
             rows.put(CATALOGUE, written)
-        if self.registry is None or self._catalogue_row != written:
+        if self.registry is None or (self._catalogue_row, self.registry.state_format) != (written, state_format):
             use = (lambda _: self.class_infos) if self.versions is None else self.versions.class_infos
             is_guarded = catalogue.version_format >= features.GUARDED_DELETION and names_caller(self._sources())
             self._catalogue_row, self.registry = (
                 written,
-                ClassRegistry(self.class_infos, catalogue, use, guards_deletion=is_guarded),
+                ClassRegistry(self.class_infos, catalogue, use, state_format, guards_deletion=is_guarded),
             )
         return self.registry
 
@@ -157,7 +161,7 @@ class ActiveVersion:
                 before = read_catalogue(rows.get(CATALOGUE))
                 catalogue, objections = updated(before, infos, arguments[0], context.state_format)
                 assert self.registry is not None
-                after = ClassRegistry(infos, catalogue, self.versions.class_infos)
+                after = ClassRegistry(infos, catalogue, self.versions.class_infos, context.state_format)
                 objections += losses_of_upgrade(rows, self.registry, after, context.state_format)
             finally:
                 self.versions.class_infos(self.version)  # for the rest of the operation

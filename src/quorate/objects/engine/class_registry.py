@@ -10,19 +10,23 @@ from typing import Any, Final
 from quorate import features
 from quorate.errors import NotReady
 from quorate.objects.call_context import LOCAL_VALUES
+from quorate.objects.declaration.annotated import all_annotations, classes_named_in, parameter_annotations
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.determinism.agreed_values import PATCHES
 from quorate.objects.determinism.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
 from quorate.objects.engine.class_values import ClassValues
-from quorate.objects.engine.declarations import pydantic_types_in
+from quorate.objects.engine.declarations import pydantic_types_in, records_within
 from quorate.objects.engine.permissions import checks_of, kept_by, shortcuts_of
+from quorate.objects.json.serializers import may_be_changed
 from quorate.objects.schema.conversions import Stage
 from quorate.objects.schema.migrations import Catalogue, Declared, Migration, history_of_battery
 from quorate.objects.storage.stored import StoredClass
-from quorate.objects.validation.validators import agree_on_time_in_adapters
+from quorate.objects.validation.clocks import agree_on_time
 from quorate.objects.values import codec
+from quorate.objects.values.annotations import field_hints, is_pydantic_class
 from quorate.objects.values.instances import layout_of
+from quorate.objects.values.records import field_aliases
 from quorate.objects.values.renamed_fields import LostFields
 from quorate.objects.values.scopes import MarkingScope, Renamed, Scope
 
@@ -39,8 +43,14 @@ def _packages_of(infos: Mapping[str, ClassInfo]) -> frozenset[str]:
 class ClassRegistry:
     """The classes of the active version. `use(version)` switches to a version's modules and returns its classes."""
 
-    def __init__(self, infos: _ClassInfos, catalogue: Catalogue, use: _Use, *, guards_deletion: bool = False) -> None:
+    def __init__(
+        self, infos: _ClassInfos, catalogue: Catalogue, use: _Use, state_format: int, *, guards_deletion: bool = False
+    ) -> None:
         self.catalogue: Final = catalogue
+        self.state_format: Final = state_format
+        is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
+        self.has_plain_records: Final = state_format >= features.PLAIN_RECORDS and not is_lenient
+        """Whether the rules for records apply. In a version of format 2 a value has its type only once it is stored."""
         self.guards_deletion: Final = guards_deletion
         """Whether the classes may have rules about their callers, which a deletion would get around."""
         self._use: Final = use
@@ -54,8 +64,6 @@ class ClassRegistry:
         self.scope: Final = self._scope_of(infos)
         self._marking: Final = MarkingScope(homes=catalogue.homes, renamed=catalogue.renamed)
         exact = self._scope_of(infos, is_exact=True)
-        is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
-        agree_on_time_in_adapters()
         self.own_packages: Final = _packages_of(infos)
         self.classes: Final[dict[str, StoredClass]] = {}
         """The classes by storage name."""
@@ -114,7 +122,7 @@ class ClassRegistry:
     @property
     def hides_excluded(self) -> bool:
         """Whether JSON calls omit a model's fields with `exclude=True`."""
-        return self.catalogue.version_format >= features.EXCLUDED_FIELDS
+        return self.catalogue.version_format >= features.EXCLUDED_FIELDS or self.has_plain_records
 
     def hides(self, info: ClassInfo, field: str) -> bool:
         """Whether a raw read leaves out a field. A class with `allows("read")` chooses its readers itself."""
@@ -130,6 +138,24 @@ class ClassRegistry:
     def _needs_patches(self) -> bool:
         own = [stored.info.cls for stored in self.classes.values() if not stored.info.is_battery]
         return self.has_agreed_values and not all(hasattr(cls, LOCAL_VALUES) for cls in own)
+
+    @cached_property
+    def field_names(self) -> frozenset[str]:
+        """The names and aliases of the fields of all records."""
+        classes = {cls for stored in self.classes.values() for cls in stored.info.classes}
+        aliases = map(field_aliases, filter(is_pydantic_class, classes))
+        return frozenset().union(*map(field_hints, classes), *aliases)
+
+    @cached_property
+    def read_again(self) -> frozenset[type]:
+        """The classes of records that a client may send back, and whose own code may then change them."""
+        hints = (hint for stored in self.classes.values() for hint in parameter_annotations(stored.info).values())
+        return frozenset(filter(may_be_changed, set().union(*map(records_within, hints))))
+
+    def agree_on_time(self, infos: _ClassInfos) -> None:
+        """Let pydantic's types for dates use the agreed time in these classes. It cannot be undone."""
+        for info in (info for info in infos.values() if self.has_plain_records and not info.is_battery):
+            agree_on_time((*all_annotations(info).values(), *info.classes))
 
     def begin_call(self) -> None:
         """Prepare the process for running users' code."""
@@ -199,9 +225,17 @@ class ClassRegistry:
         return self._by_class[cls]
 
     def _with_checks(self, stored: StoredClass) -> StoredClass:
+        if self.has_plain_records:
+            return replace(stored, enforcement=Enforcement(stored.info, stored.scope))
+        if self.state_format != features.DECLARED_CHECKS:
+            return stored
+        from quorate.legacy.format_6 import enforcement, validators
+
+        validators.agree_on_time_in_adapters()
         if self.catalogue.version_format < features.DECLARED_CHECKS:
             return stored
-        return replace(stored, enforcement=Enforcement(stored.info, stored.scope, self.own_packages))
+        checks: Any = enforcement.Enforcement(stored.info, stored.scope, self.own_packages)
+        return replace(stored, enforcement=checks)
 
     def _in_force(self, info: ClassInfo, name: str, *, is_lenient: bool) -> StoredClass:
         history = self.catalogue.classes[name]
@@ -215,6 +249,7 @@ class ClassRegistry:
         try:
             infos = self._switch(migration.version)
             if key not in self._earlier:
+                self.agree_on_time(infos)
                 modules = (present.info.module, *present.history.former_modules)
                 found = (infos.get(f"{module}:{present.info.name}") for module in modules)
                 info = next(filter(None, found), None) or infos[present.info.name]
@@ -245,13 +280,16 @@ class ClassRegistry:
         namesakes = ((name, home) for name, each in homes.items() if len(each) > 1 for home in each)
         lacking = [(name, home) for name, home in namesakes if all((name, module) not in own for module in home)]
         gone: Renamed = {f"{module}:{name}": [] for name, home in lacking for module in home}
-        return Scope(classes, homes=homes, renamed=gone | self.catalogue.renamed)
+        return Scope(classes, homes=homes, renamed=gone | self.catalogue.renamed, finds_origins=self.has_plain_records)
 
     def _scope_of(self, infos: Mapping[str, ClassInfo], *, is_exact: bool = False) -> Scope:
         classes = [cls for info in infos.values() for cls in info.classes]
-        if self.catalogue.version_format >= features.TEXT_VALUES:
+        if self.catalogue.version_format >= features.TEXT_VALUES or self.has_plain_records:
             classes += (cls for info in infos.values() if not info.is_battery for cls in pydantic_types_in(info))
-        return Scope(classes, is_exact=is_exact, homes=self.catalogue.homes, renamed=self.catalogue.renamed)
+        if self.has_plain_records:
+            classes += (cls for info in infos.values() if not info.is_battery for cls in classes_named_in(info))
+        homes, renamed = self.catalogue.homes, self.catalogue.renamed
+        return Scope(classes, is_exact=is_exact, homes=homes, renamed=renamed, finds_origins=self.has_plain_records)
 
 
 def _in_own_context(run: Callable[[StoredClass], Any], stored: StoredClass) -> Any:

@@ -6,34 +6,103 @@ import inspect
 from collections.abc import Iterator, Mapping
 from typing import Any, get_args, get_origin
 
+import msgspec
+
+from quorate.objects.declaration.annotated import (
+    annotation_of,
+    classes_named_in,
+    parameter_annotations,
+    stored_annotations,
+)
 from quorate.objects.declaration.classes import ClassInfo, is_replicated
-from quorate.objects.declaration.enforcement import annotation_of
-from quorate.objects.validation.constraints import why_unrepeatable
-from quorate.objects.validation.validators import Validator
-from quorate.objects.values.annotations import declares_check, field_hints, hints_within, is_pydantic_type
+from quorate.objects.validation.constraints import classes_within
+from quorate.objects.validation.record_checks import check_of, has_own_checks
+from quorate.objects.validation.validators import Validator, is_always_revalidated, records_named_in, skipped_in
+from quorate.objects.values.annotations import (
+    declares_check,
+    field_hints,
+    hints_within,
+    is_of_pydantic_1,
+    is_pydantic_class,
+    is_pydantic_type,
+)
 from quorate.objects.values.codec import ATOMS
 from quorate.objects.values.forms import FORMS
 from quorate.objects.values.hints import Scalar, classes_of, type_of
 from quorate.objects.values.instances import layout_of
+from quorate.objects.values.records import input_names, is_model
+from quorate.objects.values.scopes import Scope
 from quorate.objects.values.texts import is_text_class, parser_of
 
 
 def unsupported_annotations(infos: Mapping[str, ClassInfo]) -> list[str]:
-    """Return a warning for each check that cannot be enforced, and each type that cannot be stored."""
-    return sorted({text for info in infos.values() if not info.is_battery for text in _problems(info)})
+    """Return a warning for each type that cannot be stored, and for what is `unenforceable`."""
+    found = set()
+    for info in (info for info in infos.values() if not info.is_battery):
+        for title, hint in _places(info):
+            for cls in (get_origin(one) or one for one in hints_within(hint)):
+                if isinstance(cls, type) and (remedy := _remedy_for(cls, info)):
+                    found.add(f"a `{cls.__name__}` in {title} cannot be stored or sent: {remedy}")
+    return sorted(found) + unenforceable(infos)
 
 
-def _problems(info: ClassInfo) -> Iterator[str]:
-    for title, hint in _places(info):
+def unenforceable(infos: Mapping[str, ClassInfo]) -> list[str]:
+    """Name each declaration that replicas cannot enforce. No new version may have one."""
+    return sorted({text for info in infos.values() if not info.is_battery for text in _unenforceable(info)})
+
+
+def _unenforceable(info: ClassInfo) -> Iterator[str]:
+    stored = stored_annotations(info)
+    for title, hint in (places := stored | parameter_annotations(info)).items():
+        for one in hints_within(hint, is_deep=True):
+            if any(map(is_of_pydantic_1, (one, *get_args(one)[1:]))):
+                yield f"the annotation of {title} cannot be enforced, as it uses `pydantic.v1`: use pydantic 2"
+        for cls in records_within(hint, skips=title not in stored):
+            check = check_of(cls)
+            if check is not None and check.is_unrepeatable and (title not in stored or is_always_revalidated(cls)):
+                yield (
+                    f"the checks of a {cls.__name__} in {title} cannot be repeated, as its `InitVar` does not travel: "
+                    "make that a field, let a class method take it, or use `SkipValidation`"
+                )
+    for cls in {cls for hint in places.values() for cls in records_within(hint, skips=False)}:
+        places |= {f"{cls.__name__}.{name}": hint for name, hint in field_hints(cls).items()}
+    for title, hint in places.items():
         if declares_check(hint) and (problem := Validator(hint, title).problem):
             yield f"the annotation of {title} cannot be enforced, as {problem}"
-        for cls in (get_origin(one) or one for one in hints_within(hint)):
-            if isinstance(cls, type) and (remedy := _remedy_for(cls, info)):
-                yield f"a `{cls.__name__}` in {title} cannot be stored or sent: {remedy}"
-    places = {f"{method.title}({name})": one for method in info.methods.values() for name, one in method.types.items()}
-    for title, declared in (places | {f"{info.cls.__name__}.{name}": one for name, one in info.types.items()}).items():
-        for reason in filter(None, map(why_unrepeatable, classes_of([declared]))):
-            yield f"{title} is not fully checked: {reason}"
+
+
+def records_within(hint: Any, *, skips: bool = False) -> set[type]:
+    """The classes of the records in an annotation, at any depth. It *skips* those with `SkipValidation`."""
+    found: set[type] = set()
+    for one in (waiting := [hint]):
+        new = {cls for cls in records_named_in(one) if not (skips and issubclass(cls, skipped_in(one)))} - found
+        found |= new
+        waiting += (inner for cls in new for inner in field_hints(cls).values())
+    return found
+
+
+def lost_checks(infos: Mapping[str, ClassInfo]) -> list[str]:
+    """Name each class whose own code state format 6 ran again after a change, with the line that keeps it so."""
+    own = [info for info in infos.values() if not info.is_battery]
+    scope = Scope(cls for info in own for cls in (*info.classes, *classes_named_in(info)))
+    types = (type_of(hint) for info in own for hint in stored_annotations(info).values())
+    classes = set().union(*(classes_within(declared, scope) for declared in types))
+    return sorted({
+        f"a stored {cls.__name__} will no longer run its validators and hooks when a method changes it. To keep that, "
+        f"{_line_for(cls)}"
+        for cls in classes
+        if has_own_checks(cls) and not is_always_revalidated(cls) and not issubclass(cls, msgspec.Struct)
+    })  # fmt: skip
+
+
+def _line_for(cls: type) -> str:
+    has_aliases = is_pydantic_class(cls) and bool(input_names(cls))  # pydantic revalidates an instance by its names
+    settings = 'revalidate_instances="always"' + ", validate_by_name=True" * has_aliases
+    if is_model(cls):
+        return f"write into its class: model_config = pydantic.ConfigDict({settings})"
+    if is_pydantic_class(cls):
+        return f"write above its class: @pydantic.dataclasses.dataclass(config=pydantic.ConfigDict({settings}))"
+    return f"write above its class: @pydantic.with_config({settings})"
 
 
 def pydantic_types_in(info: ClassInfo) -> Iterator[type]:

@@ -276,6 +276,7 @@ def _write_fields(
     written = stored.typed_fields.write(fields, owners)
     if written is None and tuple(fields) == stored.info.fields:
         written = stored.write(dict(fields), {}, owners).removeprefix(stored.header)
+        stored.refuse_floats(written, fields)
     if enforcement is not None and written is not None:
         enforcement.check_fields(fields)
     if stored.info.module_values:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from functools import cache, partial
 from random import Random
 from typing import Any, Final, Protocol
@@ -26,7 +26,7 @@ from quorate.objects.containers.names import Names
 from quorate.objects.coordination.lock_queues import QUEUE, QueueRow, has_queue, is_disposable
 from quorate.objects.declaration.builtin_methods import DELETE, EVERY, FIELDS, HIDDEN, NAMES
 from quorate.objects.declaration.classes import unassigned
-from quorate.objects.declaration.enforcement import CallChecks, unchanged_fields
+from quorate.objects.declaration.enforcement import unchanged_fields
 from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.access import refuse_unless_open, why_not_deletable
 from quorate.objects.engine.arguments import read_arguments
@@ -125,6 +125,10 @@ def _values_in(stored: StoredClass, row: bytes | None) -> dict[str, Any]:
     return stored.read(row).values if row else {}
 
 
+def _during_call(stored: StoredClass, arguments: dict[str, Any] | msgspec.Raw) -> AbstractContextManager[None]:
+    return nullcontext() if stored.enforcement is None else stored.enforcement.during_call(arguments)
+
+
 class Execution:
     """Runs the calls of one operation, whose changes go into *rows*. It is a `call_context.Host`."""
 
@@ -185,6 +189,7 @@ class Execution:
         try:
             return self._call(call, has_types)
         finally:  # checks of arguments and migrations run the user's code too
+            guarded.checks.clear()
             self._registry.class_values.refuse_changes()
 
     def has_refused(self, call: object, error: Exception) -> bool:
@@ -211,11 +216,11 @@ class Execution:
         if has_types and method is not SHOW:
             write = self._registry.without_lost_fields(write)
         if call.method in EVERY or method is SHOW:
-            with CallChecks(stored.enforcement, {}):
+            with _during_call(stored, {}):
                 return write(self._call_of_every_class(stored, call, bound, has_types))
         if stored.is_neutral and has_types:
             write = self._registry.write_for_any_client
-        with CallChecks(stored.enforcement, call.arguments if has_types and type(method) is not JsonMethod else bound):
+        with _during_call(stored, call.arguments if has_types and type(method) is not JsonMethod else bound):
             return as_one_call(self._run, stored, call.name, method, bound, write, call)
 
     def _refuse_unless_allowed(self, stored: StoredClass, name: str, operation: BuiltIn) -> None:
@@ -253,6 +258,7 @@ class Execution:
             try:
                 self._fire(timer)
             finally:
+                guarded.checks.clear()
                 self._registry.class_values.refuse_changes()
 
     def _fire(self, timer: Timer) -> None:
@@ -269,7 +275,7 @@ class Execution:
         except Exception as error:
             mark_outdated(error)
             raise
-        with CallChecks(stored.enforcement, arguments):
+        with _during_call(stored, arguments):
             as_one_call(self._run, stored, timer.name, method, arguments, lambda _: b"")
 
     def _run(
@@ -433,10 +439,13 @@ class Execution:
 
     def _check_fields(self, loaded: Loaded, row: bytes) -> None:
         enforcement = loaded.stored.enforcement
-        if enforcement is not None and enforcement.fields and (old := self._rows.get(loaded.key)) != row:
-            before = cache(partial(_values_in, loaded.stored, old))
+        if enforcement is None or (old := self._rows.get(loaded.key)) == row:
+            return
+        before = partial(_values_in, loaded.stored, old)
+        loaded.stored.refuse_floats(row, vars(loaded.instance), before)
+        if enforcement.fields:
             unchanged = unchanged_fields(loaded.stored.header, old, row) if old else ()
-            enforcement.check_fields(vars(loaded.instance), before, unchanged)
+            enforcement.check_fields(vars(loaded.instance), cache(before), unchanged)
 
     def _fields(self, stored: StoredClass, name: str, has_types: bool) -> Any:
         self._used, self.hashes, self._only_reads = {}, {}, False

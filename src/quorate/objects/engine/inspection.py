@@ -96,7 +96,9 @@ def describe_classes(registry: ClassRegistry, state_format: int) -> dict[str, An
     """Describe the user's classes. The batteries are left out, because they differ between releases."""
     own = [stored for _, stored in sorted(registry.classes.items()) if not stored.info.is_battery]
     infos = {one.info.name if registry.is_the_only_one(one) else one.info.full_name: one.info for one in own}
-    schemas: Schemas | Format5Schemas = Schemas(hides_excluded=registry.hides_excluded)
+    schemas: Schemas | Format5Schemas = Schemas(
+        hides_excluded=registry.hides_excluded, uses_serializers=registry.has_plain_records
+    )
     if state_format < features.PLAIN_JSON:
         from quorate.legacy import json_schema
 

@@ -22,11 +22,15 @@ from quorate.objects.engine.words import WORDS, bound_words
 from quorate.objects.json.from_json import PLACE, from_json
 from quorate.objects.json.pydantic_json import validate_json
 from quorate.objects.json.query import query_value, when_omitted
+from quorate.objects.json.serializers import serialize, serializers_in, write_json
+from quorate.objects.rows import encode
 from quorate.objects.validation.validators import Validator
 from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
+from quorate.objects.values.forms import TEXT
 from quorate.objects.values.hints import TypeMismatch, type_of
 from quorate.objects.values.scopes import CollectingScope, Scope
+from quorate.objects.values.texts import MASK
 from quorate.objects.values.validation_errors import is_validation_error, list_errors
 from quorate.objects.wire.calls import WITH_TYPES, Call, RaisedWithFrames, encode_plain
 from quorate.objects.wire.exceptions import HIDES_EXCLUDED, ORIGIN
@@ -36,6 +40,10 @@ READ_ONLY: Final = "*reads"
 NO_CLASSES: Final = Scope()
 _QUERY: Final = type_of(list[tuple[str, str, Any] | tuple[str, list[str], list[Any]]])
 """The `WORDS` of a GET. A repeated parameter has lists, which state format 5 refuses."""
+_MASKED_SECRETS: Final = [
+    encode([codec.TAGS[TEXT.tag], *one]) for one in (("SecretStr", MASK), ("SecretBytes", MASK.encode()))
+]
+"""The encodings of the secrets that the JSON of a result makes if it is sent back."""
 _PLAIN: Final = (int, str, bool, type(None))
 _OF_VALIDATORS: Final = (AttributeError, LookupError, TypeError, ValueError)
 """What a validator raises if it gets text where it expects an object or a number."""
@@ -47,6 +55,10 @@ class JsonMethod(Method):
     def __init__(self, method: Method, registry: ClassRegistry) -> None:
         vars(self).update(vars(method))
         self._hides_excluded, self._without_lost_fields = registry.hides_excluded, registry.without_lost_fields
+        self._registry, hint = registry, self.hints.get("return", Any)
+        self._serializer = Validator(hint, self.title) if registry.has_plain_records and serializers_in(hint) else None
+        if registry.has_plain_records:
+            vars(self)["types"] = self.bounded_types
 
     def read_json(
         self, written: msgspec.Raw, scope: Scope, enforcement: Enforcement | None, *, is_strict: bool
@@ -62,7 +74,7 @@ class JsonMethod(Method):
                 raise TypeError(f"{self.title} is not marked with `@quorate.reads`")
             if is_get and WORDS in given and has_feature(features.PLAIN_JSON):
                 given = self._from_query(given[WORDS])
-            convert = partial(self._from_json, enforcement.json_validators_of(self) if enforcement else {})
+            convert = partial(self._from_json, enforcement)
             if WORDS in given:
                 given = bound_words(self, given[WORDS])
                 bound = given | {one: self._from_word(convert, one, *given[one]) for one in self.types if one in given}
@@ -73,6 +85,9 @@ class JsonMethod(Method):
                 return bound
             # The codec applies its limits, as to the arguments of a Python client.
             encoded = codec.write_arguments(bound, scope)
+            if self._registry.has_plain_records and any(mask in encoded for mask in _MASKED_SECRETS):
+                name = next(name for name in bound if any(mask in codec.write(bound[name]) for mask in _MASKED_SECRETS))
+                raise TypeMismatch("These stars only stand for a secret: send the secret itself", name)
             return dict(codec.read_arguments(encoded, scope, is_strict=is_strict, validates=enforcement is None)[0])
         except Exception as error:  # noqa: BLE001 - it is raised again
             refusal = TypeError(f"{self.title}: {error.at('')}") if isinstance(error, TypeMismatch) else error
@@ -99,12 +114,14 @@ class JsonMethod(Method):
             given[name] = query_value(self.types[name], name, texts, values)
         return given
 
-    def _from_json(self, validators: dict[str, Validator | None], name: str, value: Any) -> Any:
-        declared, validator = self.types[name], validators.get(name)
+    def _from_json(self, enforcement: Enforcement | None, name: str, value: Any) -> Any:
+        declared, validator = self.types[name], enforcement.json_validators_of(self)[name] if enforcement else None
         is_plain = validator is None and type(value) is declared.hint in codec.ATOMS
         if is_plain or (value is None and self.defaults.get(name, ...) is None):
             return value
-        return validate_json(validator, declared, value, name) if validators else from_json(declared, value, name)
+        if enforcement is None:
+            return from_json(declared, value, name)
+        return validate_json(enforcement.validator_class, validator, declared, value, name)
 
     def _from_word(self, convert: Callable[[str, Any], Any], name: str, text: str, value: Any) -> Any:
         """Convert a word's JSON value, or else its text if an annotation asks for that."""
@@ -131,9 +148,17 @@ class JsonMethod(Method):
             self._mark(error, "method")
             raise
         is_json = type(result) is self.returns.hint in _PLAIN and (type(result) is not int or result.bit_length() < 64)
-        return result if is_json else call_nested(self._to_json, result)
+        return result if is_json and self._serializer is None else call_nested(self._to_json, result)
 
     def _to_json(self, result: Any) -> Any:
+        if self._registry.has_plain_records:
+            write = self._without_lost_fields(partial(codec.write, scope=(classes := CollectingScope())))
+            written = self.write_result(result, write)
+            if self._serializer is None:
+                return write_json(written, self.returns, classes, self._registry.read_again)
+            return serialize(
+                self._serializer, codec.read(written, Scope(classes.classes.values())), self._serializer.hint
+            )
         scope = CollectingScope() if self._hides_excluded else None
         if type(result) not in codec.ATOMS:
             write = self._without_lost_fields(partial(codec.write, scope=scope))

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from quorate import features
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.fingerprints import name_of_migration
-from quorate.objects.engine.declarations import unsupported_annotations
+from quorate.objects.engine.declarations import unenforceable, unsupported_annotations
 from quorate.objects.engine.losses import hidden_by_properties
 from quorate.objects.schema.class_attributes import unannotated_attributes
 from quorate.objects.schema.migrations import Catalogue, History, likely_mistakes, updated
@@ -26,9 +26,9 @@ from quorate.objects.values.hints import classes_of
 from quorate.objects.values.scopes import Renamed
 
 _OLD_RULES: Final = (
-    "version {version} keeps the rules of the state format in which it was activated. For those of format "
-    "{state_format}, such as enforced checks and `exclude=True`, make a new version: change the source, if only by a "
-    "comment, and run `quorate stage` and `quorate upgrade` with MODULE"
+    "version {version} keeps some rules of the state format in which it was activated. For all those of format "
+    "{state_format}, make a new version: change the source, if only by a comment, and run `quorate stage` and "
+    "`quorate upgrade` with MODULE"
 )
 _NO_SOURCES: Final = (
     "the files of version {version} are not here, and could not be fetched, so attributes without an annotation cannot "
@@ -46,7 +46,8 @@ class Plan(NamedTuple):
     timers.
     """
     unreadable: Sequence[str] = ()
-    """Stored records that the version could not read. The commands refuse it, like a class's field without default."""
+    """Stored records that the version could not read, and declarations that it could not enforce. The commands refuse
+    it, like a class's field without default."""
     may_lose_values: bool = False
     """Whether one of the warnings is about a field, an enum member or a migration that would be lost or misread."""
 
@@ -75,6 +76,7 @@ def plan_upgrade(
             unreadable += comparison.unreadable()
             if history.declared is not None and after.classes[name].level <= history.level:
                 losses += hidden_by_properties(name, history.declared.fields, info)
+    unreadable += unenforceable(infos) if version != before.version else []
     for member in _removed_members(before, after):
         changes.append(f"{member}: member removed")
         losses.append(f"stored values with `{member}` could not be read: keep that name as an alias, or migrate them")

@@ -29,6 +29,7 @@ from quorate.messages.tree import Path
 from quorate.objects.call_context import CallContext, current_call_context, is_refusal, set_call_context
 from quorate.objects.code.versions import Versions
 from quorate.objects.coordination import leases, lock_queues
+from quorate.objects.declaration.annotated import require_pydantic
 from quorate.objects.declaration.builtin_methods import OF_SERVICE
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.engine import outcomes, ticks
@@ -281,11 +282,16 @@ class ObjectsService(TableService):
             OUTPUT.write_traceback(call_context, error)
         if not has_types:
             return encode_untyped(error, index, state_format)
-        written = msgspec.Raw(write_exception(error))
+        written = msgspec.Raw(
+            write_exception(error, self._field_names if state_format >= features.PLAIN_RECORDS else None)
+        )
         if state_format < features.TRACEBACKS or self.active.versions is None or self.active.version is None:
             return encode_plain(RaisedWithTypes(index, written))
         frames = portable_frames(error, self.active.versions.sources(self.active.version))
         return encode_plain(RaisedWithFrames(index, written, frames))
+
+    def _field_names(self) -> Container[str]:
+        return () if self.active.registry is None else self.active.registry.field_names
 
     def next_deadline(self) -> int | None:
         """When the next tick is due."""
@@ -490,6 +496,7 @@ def service_of(
         raise ConfigurationError(f"{module} has no replicated class: write `@quorate.replicated` above one")
     for info in infos.values():
         try:
+            require_pydantic(info)
             info.check()
         except (TypeError, NameError) as error:
             raise ConfigurationError(f"service {module!r}: {error}") from error

@@ -39,6 +39,7 @@ from quorate.objects.values.hints import (
     Scalar,
     Type,
     TypeMismatch,
+    with_bounds,
 )
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.records import allows_extras, field_aliases, input_names, is_model, is_pydantic_dataclass
@@ -102,6 +103,8 @@ class Reader:
             raise ValueError(f"an argument has more than {_STEPS_MAX:,} parts: send it in several calls")
         if self._depth == _DEPTH_MAX:  # well below the recursion limit, which Python versions count differently
             raise ValueError(f"an argument is nested more than {_DEPTH_MAX} deep")
+        if type(declared) is Record and has_feature(features.PLAIN_RECORDS):
+            declared = with_bounds(declared)
         self._depth += 1
         try:
             return self._dispatch(declared, value, path)

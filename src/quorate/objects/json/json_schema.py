@@ -18,6 +18,7 @@ from uuid import UUID
 
 from quorate.objects.json.from_json import TEXT_FORMS, constructor_parameters, required_fields
 from quorate.objects.json.query import is_repeated, single_word, without_none
+from quorate.objects.json.serializers import AS_TEXT, serialized_fields, serializers_in, serializers_of
 from quorate.objects.values.annotations import excluded_fields, is_pydantic_class
 from quorate.objects.values.display import alternatives, as_json_value, is_text, tag_of
 from quorate.objects.values.hints import (
@@ -94,9 +95,9 @@ def description_of(documented: Any) -> str:
 class Schemas:
     """Describes types. Records and enums are collected in `components`, to which the schemas refer."""
 
-    def __init__(self, *, hides_excluded: bool) -> None:
+    def __init__(self, *, hides_excluded: bool, uses_serializers: bool = False) -> None:
         self.components: Final[dict[str, Schema]] = {}
-        self._hides_excluded = hides_excluded
+        self._hides_excluded, self._uses_serializers = hides_excluded, uses_serializers
         self._references: dict[tuple[Any, ...], Schema] = {}
 
     def of(self, declared: Type, hint: Any, *, is_result: bool) -> Schema:
@@ -104,13 +105,14 @@ class Schemas:
 
         A result has no limits, since nothing checks them when a method changes a model.
         """
+        own = serializers_of(hint) if is_result and self._uses_serializers else set()
         hint, *notes = get_args(hint) if get_origin(hint) is Annotated else (hint,)
         notes = [one for note in notes for one in _unpacked(note)]
         if declared is PRESENT and (cls := _OF_PYDANTIC.get(getattr(hint, "__name__", ""))):
             declared = Scalar(cls)
         elif isinstance(hint, type) and (is_text_class(hint) or parser_of(hint)):
             declared = Scalar(str)
-        schema = self._bare(declared, is_result)
+        schema = (_TEXT if own <= {*AS_TEXT} else {}) if own else self._bare(declared, is_result)
         schema = schema if is_result else _limited(schema, notes)
         texts = [text for note in notes if type(text := getattr(note, "description", None)) is str]
         return schema | {"description": texts[-1]} if texts else schema
@@ -175,6 +177,10 @@ class Schemas:
             hints, hidden = field_annotations(record.cls), is_result and self._hides_excluded
             shown = [name for name in record.fields if not (hidden and name in excluded_fields(record.cls))]
             fields = {name: self.of(record.fields[name], hints.get(name), is_result=is_result) for name in shown}
+            if is_result and self._uses_serializers:  # only the code of a serializer knows what it writes
+                if "" in (serialized := serialized_fields(record.cls)):
+                    return {}
+                fields |= {name: {} for name in shown if name in serialized and not serializers_in(hints.get(name))}
             is_complete = is_result and not issubclass(record.cls, dict)
             required = [*(constructor_parameters if is_complete else required_fields)(record)]
             if issubclass(record.cls, tuple):

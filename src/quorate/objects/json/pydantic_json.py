@@ -1,4 +1,4 @@
-"""Lets pydantic judge the JSON for an annotation that involves it, in class versions of state format 6.
+"""Lets pydantic judge the JSON for an annotation that involves it.
 
 What only Quorate spells so is rewritten first: a field's Python name for its alias, an enum member's name, `$type`,
 pairs for a dictionary, and base64. Where pydantic's JSON cannot say the same, it gets Python's values instead.
@@ -11,13 +11,16 @@ from collections.abc import Callable
 from contextlib import suppress
 from decimal import Decimal
 from enum import Enum
+from fractions import Fraction
 from functools import cache
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
+from quorate import features
+from quorate.objects.call_context import has_feature
 from quorate.objects.json.from_json import PLACE, Reader, constructor_parameters, has_tag, members_of, required_fields
-from quorate.objects.validation.validators import Schema, Validator, nodes_of
+from quorate.objects.validation.validators import DECLARED_AS, Schema, Validator, nodes_of
 from quorate.objects.values.annotations import (
     declares_check,
     field_hints,
@@ -40,27 +43,36 @@ from quorate.objects.values.hints import (
 )
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.records import is_root_model
+from quorate.objects.values.validation_errors import note_input
+
+_Validator = TypeVar("_Validator")
+_Make = Callable[[Any, str], Validator]
+"""The class of the validators, which depends on the state format."""
 
 _BITS_MAX: Final = 4096
 """Maximum bits of an integer that is written as JSON; Python refuses much longer ones."""
 
 
-def json_validator(hint: Any, title: str) -> Validator | None:
+def json_validator(make: Callable[[Any, str], _Validator], hint: Any, title: str) -> _Validator | None:
     """The validator for `validate_json`, or None if pydantic has no part in the annotation or cannot judge all."""
-    validator = Validator(hint, title)
+    validator: Any = make(hint, title)
     return validator if declares_check(hint) or (involves_pydantic(hint) and not validator.problem) else None
 
 
-def validate_json(validator: Validator | None, declared: Type, value: Any, path: str) -> Any:
+def validate_json(make: _Make, validator: Validator | None, declared: Type, value: Any, path: str) -> Any:
     """Convert parsed JSON, whose fractions are `Decimal`. Raises TypeMismatch, or what pydantic and its validators
     raise."""
-    return _Respeller().validate(validator, declared, value, path)
+    return _Respeller(make).validate(validator, declared, value, path)
 
 
-_of_field: Final[Callable[[type, str], Validator | None]] = cache(
-    lambda cls, name: json_validator(field_hints(cls)[name], f"{cls.__name__}.{name}")
-)
-_of_record: Final[Callable[[Record], Validator]] = cache(lambda record: Validator(record.hint, record.name))
+@cache
+def _of_field(make: _Make, cls: type, name: str) -> Validator | None:
+    return json_validator(make, field_hints(cls)[name], f"{cls.__name__}.{name}")
+
+
+@cache
+def _of_record(make: _Make, record: Record) -> Validator:
+    return make(record.hint, record.name)
 
 
 class _Members(NamedTuple):
@@ -77,14 +89,25 @@ class _Members(NamedTuple):
 
 @cache
 def _members_in(validator: Validator) -> dict[type, _Members]:
-    found = {}
+    found: dict[Any, _Members] = {}
     for node in (node for node in nodes_of(validator.schema) if node["type"] in ("model", "dataclass", "typed-dict")):
         inner = node
         while "schema" in inner:
             inner = inner["schema"]
         if "fields" in inner and not node.get("root_model"):
-            found[node.get("cls", dict)] = _members_of(inner, node.get("config", {}))
+            cls: Any = node.get("cls", dict)
+            found[getattr(cls, DECLARED_AS, cls)] = _members_of(inner, node.get("config", {}))
     return found
+
+
+@cache
+def _revalidates(validator: Validator) -> bool:
+    """Whether pydantic reads the fields of an instance again. It would look for their aliases, and take defaults."""
+    nodes = nodes_of(validator.schema) if has_feature(features.PLAIN_RECORDS) else ()
+    return any(
+        node.get("revalidate_instances", node.get("config", {}).get("revalidate_instances")) == "always"
+        for node in nodes
+    )
 
 
 def _members_of(node: Schema, config: Schema) -> _Members:
@@ -108,6 +131,10 @@ class _Respeller(Reader):
     _validator: Validator | None = None
     _by_name: bool | None = None
 
+    def __init__(self, make: _Make) -> None:
+        super().__init__()
+        self._make: Final = make
+
     def validate(self, validator: Validator | None, declared: Type, value: Any, path: str) -> Any:
         outer, self._validator, self._by_name = (self._validator, self._by_name), validator, None
         try:
@@ -120,17 +147,18 @@ class _Respeller(Reader):
                 return given
             if _is_json(given):
                 return core.validate_json(json.dumps(given), by_name=by_name)
-            return core.validate_python(given, strict=False, by_name=by_name)
+            return core.validate_python(given, strict=False, by_name=by_name or _revalidates(validator) or None)
         except Exception as error:
             vars(error)[PLACE] = path, None
+            note_input(error, given)
             raise
 
     def _field(self, record: Record, name: str, value: Any, path: str) -> Any:
-        return self.validate(_of_field(record.cls, name), record.fields[name], value, path)
+        return self.validate(_of_field(self._make, record.cls, name), record.fields[name], value, path)
 
     def _dispatch(self, declared: Type, value: Any, path: str) -> Any:
         if self._validator is None and isinstance(declared, Record) and is_pydantic_class(declared.cls):
-            return self.validate(_of_record(declared), declared, value, path)
+            return self.validate(_of_record(self._make, declared), declared, value, path)
         if self._validator is None:
             return super()._dispatch(declared, value, path)
         match declared:
@@ -167,6 +195,8 @@ class _Respeller(Reader):
         """Return what pydantic needs for a scalar that it would misread or refuse, or else None."""
         if declared.hint is Decimal and type(value) is Decimal:
             return str(value)  # with all its digits
+        if declared.hint is Fraction and type(value) is Decimal and has_feature(features.PLAIN_RECORDS):
+            return str(value) if abs(value.adjusted()) < _BITS_MAX // 4 else ""
         if isinstance(declared, Choice) or (isinstance(declared, Scalar) and _has_own_spelling(declared.hint, value)):
             with suppress(TypeMismatch):
                 made = self.validate(None, declared, value, path)
@@ -178,7 +208,7 @@ class _Respeller(Reader):
         """Respell a value for the member of a union that it means. Of records, only one may fit."""
         records = [one for one in options if isinstance(one, Record) and _takes(one, value)]
         for tagged in (one for one in records if len(records) > 1 and has_tag(one, value)):
-            return self.validate(_of_record(tagged), tagged, value, path)
+            return self.validate(_of_record(self._make, tagged), tagged, value, path)
         collections = [one for one in options if isinstance(one, Collection) and _takes(one, value)]
         collections.sort(key=lambda one: isinstance(one, Dictionary))
         fitting, mismatches = {}, []
@@ -204,7 +234,7 @@ class _Respeller(Reader):
 
     def _accepts(self, record: Record, value: Any, path: str) -> bool:
         with suppress(TypeMismatch, ValueError):
-            self.validate(_of_record(record), record, value, path)
+            self.validate(_of_record(self._make, record), record, value, path)
             return True
         return False
 
@@ -213,7 +243,7 @@ class _Respeller(Reader):
         if is_root_model(record.cls):
             is_wrapped = type(value) is dict and [name for name in value if name != "$type"] == ["root"]
             return self.convert(record.fields["root"], value["root"] if is_wrapped else value, path)
-        if _is_unknown(record):
+        if _is_unknown(record) or self._validator.takes_instances_of(record.cls):
             return self.validate(None, record, value, path)
         if type(value) is list:
             return self._items(record, value, path)
@@ -227,7 +257,7 @@ class _Respeller(Reader):
     def _with_later_fields(self, record: Record, value: dict[str, Any], later: list[str], path: str) -> Any:
         """Make a dataclass, and then set its fields with `init=False`, which pydantic would refuse."""
         others = {name: item for name, item in value.items() if name not in later}
-        made = self.validate(_of_record(record), record, others, path)
+        made = self.validate(_of_record(self._make, record), record, others, path)
         for name in later:
             object.__setattr__(made, name, self._field(record, name, value[name], f"{path}.{name}"))
         return made
@@ -257,7 +287,9 @@ class _Respeller(Reader):
 
 def _has_own_spelling(cls: type, value: Any) -> bool:
     if cls is int:  # one from 2^53 travels as text, also to a strict field
-        return type(value) is Decimal or (type(value) is str and (len(value) >= len(str(2**53)) or "x" in value))
+        if type(value) is str and "x" in value:  # a shorter one may be from a serializer
+            return len(value) > _BITS_MAX // 4 or not has_feature(features.PLAIN_RECORDS)
+        return type(value) is Decimal or (type(value) is str and len(value) >= len(str(2**53)))
     is_users = layout_of(cls) is not None and not is_pydantic_type(cls)
     return is_users or cls is bytearray or (cls is bytes and type(value) is dict)
 

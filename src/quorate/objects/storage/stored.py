@@ -36,7 +36,7 @@ from quorate.objects.storage.row_format import (
     shapes_in,
 )
 from quorate.objects.values import codec, typed
-from quorate.objects.values.floats import warn_of_floats
+from quorate.objects.values.floats import has_decimals, refuse_floats
 from quorate.objects.values.hints import ANY, Strictly, Type, TypeMismatch, check_classes, type_of
 from quorate.objects.values.instances import UnknownRecord
 from quorate.objects.values.model_input import classes_kept, models_among
@@ -44,6 +44,8 @@ from quorate.objects.values.scopes import Scope
 
 _ONE_ITEM: Final = b"\x81"
 """msgpack's header of a one-entry map."""
+_FLOAT: Final = b"\xcb"
+"""The byte with which msgpack begins a float."""
 _NONE: Final = msgspec.Raw(b"\xc0")
 
 
@@ -302,12 +304,26 @@ class StoredClass:
                     types[name].check(value)
             except TypeMismatch as mismatch:
                 raise TypeError(f"a field of {title} cannot be stored: {mismatch.at(f'{title}.{name}')}") from None
-            if owners is not None and name not in self.info.containers:
-                warn_of_floats(types[name], value, f"{title}.{name}")
         if lost or list(values) != list(self.info.fields):
             shapes = [*(self._stamps[name] for name in values), *(shape for shape, _ in lost.values())]
             header = ROW + encode(self.level) + encode(shapes)
         return header + written
+
+    def refuse_floats(self, row: bytes, values: dict[str, Any], before: Callable[[], dict[str, Any]] = dict) -> None:
+        """Raise TypeError if the *values* of a *row* have a `float` for a `Decimal` that they did not have *before*."""
+        if self._with_decimals and _FLOAT in row and has_feature(features.PLAIN_RECORDS):
+            for name in self._with_decimals:
+                old = partial(self._field_in, before, name)
+                refuse_floats(self.info.types[name], values.get(name), f"{self.info.cls.__name__}.{name}", old)
+
+    def _field_in(self, fields: Callable[[], dict[str, Any]], name: str) -> Any:
+        """The value of a field among those that *fields* returns, or else its default."""
+        return values[name] if name in (values := fields()) else self.info.defaults[name]()
+
+    @cached_property
+    def _with_decimals(self) -> list[str]:
+        types = () if self.enforcement is None else self.info.types.items()
+        return [name for name, declared in types if name not in self.info.containers and has_decimals(declared)]
 
     # Conversions
 
@@ -432,7 +448,7 @@ class StoredClass:
         if not isinstance(found, Mapping if isinstance(container, Map) else list | tuple | deque | AbstractSet):
             return row
         contents = replace(self._contents[name], value=ANY, migrations=level, migrate=None, converts=False)
-        contents = replace(contents, own_stamp=None, convert=None, check=None, key_check=None)
+        contents = replace(contents, own_stamp=None, convert=None, check=None, key_check=None, refuses_floats=False)
         changed = ChangedRows(rows)
         container.attach(changed, _prefix_of(key, name), replace(contents, is_migrating=False))
         if isinstance(found, Mapping):
@@ -476,9 +492,9 @@ class StoredClass:
     def _upgrade_entry(self, name: str, entry: Entry) -> Entry:
         """Run this version's `upgrade_FIELD`. It reruns on every read until the entry is stored, so it gets no call
         context and must depend only on the old value."""
-        contents, before = self._contents[name], set_call_context(None)
+        old = (contents := self._contents[name]).read_plain(entry)  # by the rules of the state format
+        before = set_call_context(None)
         try:
-            old = contents.read_plain(entry)
             with self.classes_kept():
                 value = call_nested(self.info.upgrades[name], old)
         finally:

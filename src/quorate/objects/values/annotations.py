@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator
 from dataclasses import is_dataclass
 from functools import cache
@@ -25,14 +26,23 @@ def is_pydantic_class(cls: Any) -> bool:
     return isinstance(cls, type) and (is_model(cls) or is_pydantic_dataclass(cls))
 
 
-def is_configured(cls: Any) -> bool:
-    """Whether a plain dataclass or a `TypedDict` has a configuration or validators for pydantic."""
+def is_of_pydantic_1(part: Any) -> bool:
+    """Whether a type or its metadata is from `pydantic.v1`, or from pydantic before release 2."""
+    cls = part if isinstance(part, type) else type(part)
+    is_old = str(getattr(sys.modules.get("pydantic"), "VERSION", "")).startswith("1.")
+    modules = (
+        base.__module__ for base in (*cls.__mro__, *getattr(getattr(cls, "__pydantic_model__", object), "__mro__", ()))
+    )
+    return any(module.startswith("pydantic." if is_old else "pydantic.v1") for module in modules)
+
+
+def is_configured(cls: Any, *, besides: str = "") -> bool:
+    """Whether a plain dataclass or a `TypedDict` has validators for pydantic, or a configuration *besides* one key."""
     if not isinstance(cls, type) or is_pydantic_class(cls) or not (is_dataclass(cls) or is_typed_dict(cls)):
         return False
     found = getattr(cls, "__pydantic_decorators__", None)  # pydantic 2.11 moves the validators there at the first use
-    if hasattr(cls, "__pydantic_config__") or (
-        found is not None and (found.field_validators or found.model_validators)
-    ):
+    has_config = hasattr(cls, "__pydantic_config__") and list(cls.__pydantic_config__) != [besides]
+    if has_config or (found is not None and (found.field_validators or found.model_validators)):
         return True
     members = (member for base in cls.__mro__ for member in namespace_of(base).values())
     return any(type(one).__name__ == "PydanticDescriptorProxy" for one in members)
@@ -73,7 +83,7 @@ def hints_within(hint: Any, *, is_deep: bool = False) -> Iterator[Any]:
 def notes_of(hint: Any) -> list[Any]:
     """The metadata of an `Annotated` that pydantic reads, including what a `Field` holds."""
     notes = [*get_args(hint)[1:]] if get_origin(hint) is Annotated else []
-    notes += [one for note in notes if type(note).__name__ == "FieldInfo" for one in note.metadata]
+    notes += [one for note in notes if type(note).__name__ == "FieldInfo" for one in getattr(note, "metadata", ())]
     return [note for note in notes if hasattr(note, _HOOK) or _is_of_library(type(note))]
 
 

@@ -9,7 +9,7 @@ import json
 import math
 import re
 from base64 import b64encode
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Callable, Mapping, Sequence, Set
 from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
@@ -39,18 +39,27 @@ from quorate.objects.values.texts import has_text_form, text_of, text_parts
 
 Classes = Mapping[tuple[str, str], type]
 """Classes by name and module."""
+Finish = Callable[[Any, Record, dict[str, Any]], Any]
+"""Gets a record, its type and the JSON of its fields, and returns its JSON."""
 
 _NODES_MAX: Final = 1_000_000
 _INTEGER_BITS_MAX: Final = 4096
 """Maximum bits of an integer shown in decimal; Python refuses much longer ones."""
 
 
-def as_json_value(value: Any, declared: Type = ANY, *, may_abridge: bool = True, classes: Classes | None = None) -> Any:
+def as_json_value(
+    value: Any,
+    declared: Type = ANY,
+    *,
+    may_abridge: bool = True,
+    classes: Classes | None = None,
+    finish: Finish | None = None,
+) -> Any:
     """Convert a value that was decoded without its classes. Records become objects, and enum members their names.
 
     Parts beyond the first million become "...", or raise ValueError unless *may_abridge*. Given the *classes* of
     its records, each shows only the fields that pydantic would send, wherever it is."""
-    return _Converter(may_abridge, classes).convert(value, declared)
+    return _Converter(may_abridge, classes, finish).convert(value, declared)
 
 
 def as_exported(value: Any) -> Any:
@@ -88,8 +97,8 @@ def tag_of(record: Record) -> tuple[str, str | int]:
 class _Converter:
     """Converts values, with bounded expansion of shared or cyclic parts."""
 
-    def __init__(self, may_abridge: bool, classes: Classes | None) -> None:
-        self._may_abridge, self._classes = may_abridge, classes
+    def __init__(self, may_abridge: bool, classes: Classes | None, finish: Finish | None = None) -> None:
+        self._may_abridge, self._classes, self._finish = may_abridge, classes, finish
         self._is_in_model = False
         self._ancestors: set[int] = set()
         self._nodes = 0
@@ -120,19 +129,23 @@ class _Converter:
             return _scalar(value)
         matching = [one for one in options if type(one) in (Collection, Row, Record)]
         items = list(map(self.convert, value, item_types(matching[0] if len(matching) == 1 else ANY, value)))
-        return sorted(items, key=_set_order) if isinstance(value, Set) else items
+        return sorted(items, key=set_order) if isinstance(value, Set) else items
 
     def _instance(self, value: StandIn, records: list[Record]) -> Any:
         parts = value.parts
         own = next((one for one in records if one.cls.__qualname__ == parts.name), None)
         if parts.base:
-            return self.convert(parts.base[0], own or ANY)
+            items = self.convert(parts.base[0], own or ANY)
+            if self._finish and own and len(items) == len(own.fields):  # a named tuple
+                return list(self._finish(value, own, dict(zip(own.fields, items, strict=True))).values())
+            return items
         if (cls := (self._classes or {}).get((parts.name, parts.module))) is None:
             converted = self.convert(dict(plain(parts)), own or ANY)
         else:
             own = own or self._declared_base(cls, records)
             converted = self._public_fields(dict(plain(parts)), cls, own or record_of(cls))
-        return dict([tag_of(own)]) | converted if own and len(records) > 1 else converted
+            converted = self._finish(value, own or record_of(cls), converted) if self._finish else converted
+        return dict([tag_of(own)]) | converted if own and len(records) > 1 and type(converted) is dict else converted
 
     def _declared_base(self, cls: type, records: list[Record]) -> Record | None:
         """The nearest base class that the annotation names, where pydantic would send only that class's fields."""
@@ -184,7 +197,8 @@ def item_types(declared: Type, value: Any) -> Any:
     return chain(() if isinstance(value, Set) else by_position, repeat(ANY))
 
 
-def _set_order(item: Any) -> tuple[float, str, bool]:
+def set_order(item: Any) -> tuple[float, str, bool]:
+    """The key by which the JSON values of a set are sorted."""
     return (
         item if type(item) in (int, float) else math.inf,
         item if type(item) is str else ascii(item),

@@ -1,53 +1,65 @@
-"""Warns when a `float` is stored where a `Decimal` is declared.
+"""Refuses a `float` where a `Decimal` is declared. It would be inexact, and make the arithmetic of a later call fail.
 
-Existing classes rely on that being accepted. But the arithmetic that then fails is in a later call, whose traceback
-does not lead to the mistake.
+The type itself accepts one, so that those which were stored before state format 7 can be read.
 """
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from decimal import Decimal
 from functools import cache
 from typing import Any
 
-from quorate.objects.values.hints import Collection, Dictionary, Either, Record, Row, Type, classes_of
+from quorate.objects.values.hints import (
+    Collection,
+    Constrained,
+    Dictionary,
+    Either,
+    Record,
+    Row,
+    Type,
+    classes_of,
+    record_of,
+)
 
 
-def warn_of_floats(declared: Type, value: Any, title: str) -> None:
-    """Warn once for each place where *value* has a float instead of a Decimal. *value* must fit *declared*. A replica
-    attributes the warning to the running call."""
-    if _has_decimals(declared):
-        for place in sorted(set(_places(declared, value, title))):
-            _warn_once(place)
+def refuse_floats(declared: Type, value: Any, title: str, before: Callable[[], Any] | None = None) -> None:
+    """Raise TypeError for such a float, unless the value that *before* returns has it too. Both must fit *declared*."""
+    if has_decimals(declared) and (found := Counter(_floats(declared, value, title))):
+        with suppress(TypeError):  # it no longer fits its type
+            found -= Counter(() if before is None else _floats(declared, before(), title))
+        for place, _ in sorted(found):
+            raise TypeError(f"`{place}` is declared as a Decimal, and a float is not exact: use `Decimal(str(x))`")
 
 
 @cache
-def _has_decimals(declared: Type) -> bool:
+def has_decimals(declared: Type) -> bool:
+    """Whether an annotation names `Decimal`, at any depth."""
     return Decimal in classes_of([declared])
 
 
-@cache
-def _warn_once(place: str) -> None:
-    print(
-        f"warning: `{place}` is declared as a Decimal, but is stored as a float: use `Decimal(str(x))`", file=sys.stderr
-    )
-
-
-def _places(declared: Type, value: Any, place: str) -> Iterator[str]:
-    if isinstance(declared, Either):
-        fitting = [list(_places(part, value, place)) for part in declared.parts if part.fits(value)]
+def _floats(declared: Type, value: Any, place: str) -> Iterator[tuple[str, str]]:
+    if value is None or not has_decimals(declared):
+        return
+    if isinstance(declared, Either | Constrained):
+        fitting = [list(_floats(part, value, place)) for part in declared.parts if part.fits(value)]
         yield from min(fitting, key=len, default=[])
     elif isinstance(declared, Row):
         for number, (part, item) in enumerate(zip(declared.parts, value, strict=False)):
-            yield from _places(part, item, f"{place}[{number}]")
-    elif isinstance(declared, Collection) and _has_decimals(declared) and not isinstance(value, range):
-        for item in value.values() if isinstance(declared, Dictionary) else value:
-            yield from _places(declared.parts[-1], item, f"{place}[...]")
+            yield from _floats(part, item, f"{place}[{number}]")
+    elif isinstance(declared, Collection) and not isinstance(value, range):
+        for item in value:
+            yield from _floats(declared.parts[0], item, f"{place}[...]")
+        for item in value.values() if isinstance(declared, Dictionary) else ():
+            yield from _floats(declared.parts[1], item, f"{place}[...]")
     elif isinstance(declared, Record):
-        for name, field in declared.fields.items():
-            if (item := getattr(value, name, None)) is not None:
-                yield from _places(field, item, f"{declared.name}.{name}")
-    elif declared.hint is Decimal and type(value) is float:
-        yield place
+        is_dictionary = issubclass(declared.cls, dict)
+        for name, field in (
+            declared if is_dictionary or type(value) is declared.cls else record_of(type(value))
+        ).fields.items():
+            item = value.get(name) if is_dictionary else getattr(value, name, None)
+            yield from _floats(field, item, f"{declared.name}.{name}")
+    elif declared.hint is Decimal and isinstance(value, float):
+        yield place, repr(value)

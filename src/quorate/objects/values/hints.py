@@ -24,6 +24,7 @@ from zlib import crc32
 import msgspec
 
 from quorate.objects.values import codec
+from quorate.objects.values.annotations import field_hints, hints_within
 from quorate.objects.values.forms import FORMS
 from quorate.objects.values.instances import MEMBER, Layout, Parts, StandIn, layout_of, parts_of
 from quorate.objects.values.records import field_annotations, is_model, is_typed_dict
@@ -512,6 +513,21 @@ def type_of(hint: Any, given: Given | None = None) -> Type:
     if cls.__module__.startswith("pydantic.") and not is_model(cls):  # an `AwareDatetime` is a `datetime`
         return ANY if cls.__name__ == "Json" else PRESENT
     return _of_class(hint, cls, tuple(type_of(one, given) for one in arguments if one is not ...))
+
+
+def bounds_in(hints: Iterable[Any]) -> Given:
+    """Bind each type variable in these annotations to its bound or its constraints, if it has any."""
+    found = (one for hint in hints for one in hints_within(hint) if isinstance(one, TypeVar))
+    bounds = {one: one.__constraints__ or (one.__bound__,) for one in found if one.__constraints__ or one.__bound__}
+    return {one: type_of(typing.Union[each]) for one, each in bounds.items()}  # noqa: UP007
+
+
+@cache
+def with_bounds(record: Record) -> Record:
+    """The type of a record in which the type variables without an argument stand for their bounds."""
+    given = {one: declared for one, declared in record.given.items() if declared is not VARIABLE}
+    bounds = bounds_in(field_hints(record.cls).values())
+    return Record(record.hint, record.cls, {**bounds, **given}) if bounds.keys() - given.keys() else record
 
 
 def _of_class(hint: Any, cls: type, parts: tuple[Type, ...]) -> Type:

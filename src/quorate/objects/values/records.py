@@ -37,6 +37,11 @@ def allows_extras(cls: type[Any]) -> bool:
     return is_model(cls) and cls.model_config.get("extra") == "allow"
 
 
+def config_of(cls: type[Any]) -> dict[str, Any]:
+    """The settings for pydantic of a model or any other class."""
+    return dict(getattr(cls, "model_config" if is_model(cls) else "__pydantic_config__", {}))
+
+
 def is_pydantic_dataclass(cls: type[Any]) -> bool:
     """Whether pydantic validates the arguments of a dataclass's constructor."""
     return dataclasses.is_dataclass(cls) and "__pydantic_validator__" in vars(cls)

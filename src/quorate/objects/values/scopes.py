@@ -69,7 +69,10 @@ class Scope:
         is_exact: bool = False,
         homes: Homes | None = None,
         renamed: Renamed | None = None,
+        finds_origins: bool = True,
     ) -> None:
+        self._finds_origins: Final = finds_origins
+        """Whether a generic model stands in for its unknown parametrisations: `Page` for `Page[str]`."""
         self._homes: Final = homes or {}
         self.renamed: Final = renamed or {}
         self._is_exact: Final = is_exact
@@ -96,6 +99,8 @@ class Scope:
             found = getattr(builtins, name, None)
             return layout_of(found) if isinstance(found, type) else None
         known = self._known.get(name.removesuffix(_EXACT), {})
+        if not known and "[" in name and self._finds_origins:
+            return self.find(name.partition("[")[0], module)
         if module in known or name.endswith(_EXACT) or self._is_exact or f"{module}:{name}" in self.renamed:
             return known.get(module)
         if len(known) == 1:
@@ -114,7 +119,7 @@ class Scope:
     def admit(self, layout: Layout) -> None:
         """Raise TypeError unless the class can be found again by name."""
         found = self.find(layout.name, layout.module)
-        if found is not layout:
+        if found is None or found.cls not in (layout.cls, generic_origin_of(layout.cls)):
             raise TypeError(
                 f"the class {layout.name} would not be found again: define or import it at the top of the module, "
                 "under a name of its own"

@@ -7,6 +7,8 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Callable
+from contextlib import suppress
+from functools import cache, lru_cache
 from importlib import import_module
 from pathlib import PosixPath, PurePosixPath
 from typing import Any, Final
@@ -14,6 +16,8 @@ from typing import Any, Final
 from quorate import features
 from quorate.objects.call_context import has_feature
 
+MASK: Final = "**********"
+"""What stands for a secret."""
 _OF_IPADDRESS: Final = [f"IPv{version}{kind}" for version in (4, 6) for kind in ("Address", "Interface", "Network")]
 _MAKERS: Final[dict[str, Callable[..., Any]]] = {
     **{name: getattr(ipaddress, name) for name in _OF_IPADDRESS},
@@ -46,6 +50,8 @@ def text_of(value: Any) -> Any:
     """The text that people and JSON see. A secret is masked."""
     if isinstance(value, re.Pattern):
         return value.pattern
+    if type(value).__name__ == "SecretBytes" and has_feature(features.PLAIN_RECORDS):  # without `b''` around it
+        return MASK if value.get_secret_value() else ""
     # Python 3.13 has changed how it writes an IPv4 address inside an IPv6 address.
     mapped = getattr(getattr(value, "network_address", value), "ipv4_mapped", None)
     return str(value) if mapped is None else re.sub("^[^%/]*", f"::ffff:{mapped}", str(value))
@@ -57,7 +63,24 @@ def text_parts(value: Any) -> tuple[Any, ...]:
         return value.parts
     if isinstance(value, re.Pattern):
         return "Pattern", value.pattern, value.flags
-    return type(value).__name__, value.get_secret_value() if hasattr(value, "get_secret_value") else text_of(value)
+    name = type(value).__name__
+    if name.endswith(("Url", "Dsn")) and has_feature(features.PLAIN_RECORDS) and not _keeps_text(name, str(value)):
+        raise TypeError(f"this `{name}` would not be read back as it is: make it with its class, or keep it as text")
+    return name, value.get_secret_value() if hasattr(value, "get_secret_value") else text_of(value)
+
+
+@lru_cache(maxsize=256)
+def _keeps_text(name: str, text: str) -> bool:
+    with suppress(ValueError):
+        return str(_url_adapter(name).validate_python(text)) == text
+    return False
+
+
+@cache
+def _url_adapter(name: str) -> Any:
+    """A URL's own constructor would add a slash to `https://id.example`."""
+    pydantic = import_module("pydantic")
+    return pydantic.TypeAdapter(getattr(pydantic, name), config={"url_preserve_empty_path": True})
 
 
 def from_text(name: str, text: str | bytes, *flags: int) -> Any:
@@ -69,9 +92,11 @@ def from_text(name: str, text: str | bytes, *flags: int) -> Any:
     if flags or not _OF_PYDANTIC.fullmatch(name):
         raise ValueError
     try:
+        if name.endswith(("Url", "Dsn")) and has_feature(features.PLAIN_RECORDS):
+            return _url_adapter(name).validate_python(text)
         return getattr(import_module("pydantic"), name)(text)
     except ImportError:
-        foreign = _Foreign("**********" if name.startswith("Secret") else text)
+        foreign = _Foreign(MASK if name.startswith("Secret") else text)
         foreign.parts = name, text
         return foreign
 

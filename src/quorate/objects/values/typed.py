@@ -235,7 +235,7 @@ class _Converters:
     def _scalar(self, cls: type, atoms: frozenset[type]) -> _Converter:
         if cls in ATOMS:  # msgspec would convert an int where a float is declared
             return _Converter(atoms, schema=cls if cls in (int, str, bool, NoneType) else Any, is_immutable=True)
-        if cls is Decimal:  # the general codec warns of a float
+        if cls is Decimal:  # a float is looked for only after the general codec
             return _decimal(atoms - {float})
         if cls in _FLAT_FORMS:
             return _flat_form(cls, atoms)

@@ -1,21 +1,18 @@
-"""Of a stored record, the replicas check what has changed since it was made, received or loaded."""
+"""A stored record keeps its limits. Its own code runs again only if its class says so."""
 
 import hashlib
-import uuid
 from collections import defaultdict
-from contextlib import suppress
 from copy import deepcopy
 from dataclasses import InitVar, dataclass, field
 from datetime import date, datetime
 from textwrap import dedent
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final, TypedDict, TypeVar
 
 import pydantic
 import pytest
 
 import quorate
-from objects.validation.test_constraints import DAY, HEAD, TOMORROW, YESTERDAY, replica_of
-from quorate.objects.validation.judged import watch_constructor
+from objects.validation.test_constraints import ALWAYS, DAY, HEAD, TOMORROW, YESTERDAY, replica_of
 from support.objects.replica import call_json
 
 Field, PositiveInt, Count = pydantic.Field, pydantic.PositiveInt, pydantic.NonNegativeInt
@@ -39,7 +36,7 @@ class Post(pydantic.BaseModel):
 
 class Hashed(pydantic.BaseModel):
     likes: Count = 0
-    password: str = Field(max_length=30)
+    password: str
 
     @pydantic.field_validator("password")
     @classmethod
@@ -49,7 +46,7 @@ class Hashed(pydantic.BaseModel):
 
 class HashedLater(pydantic.BaseModel):
     likes: Count = 0
-    password: str = Field(max_length=30)
+    password: str
 
     @pydantic.model_validator(mode="after")
     def _hash(self):
@@ -102,9 +99,6 @@ MAKERS = {
     HashedLater: lambda: HashedLater(password="secret"),
     Tagged: lambda: Tagged("a,b"),
     Thread: lambda: Thread(first={"password": "secret"}),
-}
-
-NOT_REPEATABLE = {
     Confirmed: lambda: Confirmed(password="a", again="a"),
     Named: lambda: Named("Ada", "Lovelace"),
     Parsed: lambda: Parsed("2020-02-01"),
@@ -156,19 +150,11 @@ def test_a_record_that_parses_its_input_is_stored_changed_and_moved(cls):
             call()
 
 
-@pytest.mark.parametrize("cls", NOT_REPEATABLE, ids=lambda cls: cls.__name__)
-def test_a_record_whose_constructor_cannot_be_repeated_is_stored_and_moved_but_not_changed(cls):
-    board = replica_of(board_class := board_for(cls, NOT_REPEATABLE[cls])).open(board_class, "a")
-    board.add()
-    board.move()
-    board.restore()
-    board.later()
-    with pytest.raises((TypeError, pydantic.ValidationError)):
-        board.like(1)
-    assert board.like(0) == 0
+class Revalidated(pydantic.BaseModel, revalidate_instances="always"):
+    pass
 
 
-class Span(pydantic.BaseModel):
+class Span(Revalidated):
     likes: int = 0
     most: int
 
@@ -179,7 +165,7 @@ class Span(pydantic.BaseModel):
         return most
 
 
-class CheckedBefore(pydantic.BaseModel):
+class CheckedBefore(Revalidated):
     likes: int = 0
     most: int
 
@@ -190,7 +176,7 @@ class CheckedBefore(pydantic.BaseModel):
         return data
 
 
-class CheckedAfter(pydantic.BaseModel):
+class CheckedAfter(Revalidated):
     likes: int = 0
     most: Annotated[int, pydantic.BeforeValidator(lambda most: most.real)]
 
@@ -200,7 +186,7 @@ class CheckedAfter(pydantic.BaseModel):
         return self
 
 
-class CheckedAround(pydantic.BaseModel):
+class CheckedAround(Revalidated):
     likes: int = 0
     most: int
 
@@ -212,6 +198,7 @@ class CheckedAround(pydantic.BaseModel):
         return made
 
 
+@ALWAYS
 @dataclass
 class CheckedFirst:
     most: int | str
@@ -225,12 +212,9 @@ class CheckedFirst:
 @pytest.mark.parametrize(
     "cls", [Span, CheckedBefore, CheckedAfter, CheckedAround, CheckedFirst], ids=lambda cls: cls.__name__
 )
-def test_a_change_meets_the_checks_of_the_whole_record(cls):
+def test_a_class_can_ask_for_its_own_checks_after_each_change(cls):
     def make():
-        most = "5" if cls is CheckedFirst else 5
-        with suppress(ValueError, AssertionError):  # a refused record vouches for nothing
-            cls(most=most, likes=6)
-        return cls(most=most)
+        return cls(most="5" if cls is CheckedFirst else 5)
 
     board_class = board_for(cls, make)
     board = replica_of(board_class).open(board_class, "a")
@@ -274,9 +258,6 @@ class Office:
     def bill(self, due: date) -> None:
         self.bills.append(Bill(due=due, text="rent", reminded=YESTERDAY))
 
-    def postpone(self, due: date) -> None:
-        self.bills[0].due = due
-
     def like(self) -> None:
         self.calls += 1
         self.bills[0].likes += 1
@@ -285,26 +266,25 @@ class Office:
         self.overdue.append(self.bills.pop())
 
 
-def test_only_a_new_date_is_compared_with_the_clock():
+def test_a_record_that_has_fallen_due_can_be_changed_and_moved():
     office = (replica := replica_of(Office)).open(Office, "a")
     office.hire(YESTERDAY)
     office.bill(TOMORROW)
-    for call in (lambda: office.hire(TOMORROW), lambda: office.postpone(YESTERDAY)):
+    for call in (lambda: office.hire(TOMORROW), lambda: office.bill(YESTERDAY)):
         with pytest.raises(pydantic.ValidationError, match="Date should be"):
             call()
     replica.time += 9 * DAY
     office.like()
-    with pytest.raises(pydantic.ValidationError, match="Assertion failed"):
-        office.like()
     office.give_up()
 
 
-def test_the_validators_of_untouched_fields_do_not_run():
+def test_the_code_of_a_stored_record_runs_only_when_python_runs_it():
     office = replica_of(Office).open(Office, "a")
-    before = len(runs)
     office.bill(TOMORROW)
+    before = len(runs)
     office.like()
-    assert runs[before:] == ["rent"]
+    office.like()
+    assert ("rent" in runs, runs[before:]) == (True, [])
 
 
 STEPS = """
@@ -317,7 +297,7 @@ STEPS = """
 """
 
 
-def test_an_old_violation_can_be_corrected_in_steps_and_cannot_grow(bank_of):
+def test_an_old_violation_stands_only_as_it_is(bank_of):
     bank = bank_of(dedent(STEPS).format("list[int]"), HEAD.format("int"))
     bank["a"].put(-20, [-1, 1, 2, 3], [-20])
     bank.switch(dedent(STEPS).format("pydantic.conlist(Amount, max_length=2)"), HEAD.format("pydantic.NonNegativeInt"))
@@ -328,11 +308,13 @@ def test_an_old_violation_can_be_corrected_in_steps_and_cannot_grow(bank_of):
         (-20, [-2, 1, 2, 3], [-20]),
         (-20, [-1, 1, 2, 3], [-500]),
         (-20, [-1, 1, 2, 3], [-20, -20]),
-        (-20, [-1, 1, 2, 3], [-10, -10]),
+        (-20, [-1, 1, 2, 3], [-10]),
+        (-10, [-1, 1, 2, 3], [-20]),
+        (-20, [-1, 1, 2], [-20]),
     ]:
         with pytest.raises(pydantic.ValidationError):
             bank["a"].put(*worse)
-    for better in [(-10, [-1, 1, 2], [-10, 1]), (-10, [1, -1], [1, -10]), (0, [1], [1])]:
+    for better in [(-20, [-1, 1, 2, 3], [1, -20]), (-20, [1], [-20]), (0, [1], [1])]:
         bank["a"].put(*better)
 
 
@@ -369,7 +351,7 @@ def test_a_parameter_keeps_its_constraint_when_a_method_makes_the_call():
             with pytest.raises(pydantic.ValidationError, match="greater than 0"):
                 call(-500)
         assert (wallet.tip(1), wallet.charge(1)) == (balance, balance)
-    assert Wallet().tip(-500) == replica_of(Wallet, activated_in=5).open(Wallet, "a").tip(-500) == 1500
+    assert Wallet().tip(-500) == 1500
 
 
 class Amounts(list[PositiveInt]):
@@ -379,11 +361,6 @@ class Amounts(list[PositiveInt]):
 @pydantic.dataclasses.dataclass(config={"extra": "forbid"})
 class Counted:
     count: PositiveInt = field(init=False, default=1)
-
-
-def counted(count):
-    (made := Counted()).count = count
-    return made
 
 
 class Event(pydantic.BaseModel):
@@ -400,20 +377,17 @@ class Scaled:
         self.count *= factor
 
 
-@dataclass
-class WithId:
-    count: int
-    id: str = field(init=False)
-
-    def __post_init__(self):
-        self.id = uuid.uuid4().hex
-        if self.count < 0:
-            raise ValueError("greater than 0")
+class Short(pydantic.BaseModel, str_max_length=1):
+    text: str
 
 
-def with_id(count):
-    (made := WithId(1)).count = count
-    return made
+class Tolerant(pydantic.BaseModel, extra="allow"):
+    __pydantic_extra__: dict[str, PositiveInt]
+
+
+class Tree(TypedDict):
+    count: PositiveInt
+    below: list["Tree"]
 
 
 VALUES = [
@@ -421,9 +395,11 @@ VALUES = [
     (defaultdict[str, PositiveInt], lambda count: defaultdict(int, a=count)),
     (Amounts, lambda count: Amounts([count])),
     (TypeVar("Bounded", bound=PositiveInt), int),
-    (Counted, counted),
-    (Scaled, lambda count: Scaled(1, count)),
-    (WithId, with_id),
+    (pydantic.SkipValidation[Scaled], lambda count: Scaled(1, count)),
+    (Tolerant, lambda count: Tolerant.model_construct(extra=count)),
+    (Short, lambda count: Short.model_construct(text=str(count))),
+    (Tree, lambda count: {"count": 1, "below": [{"count": count, "below": []}]}),
+    (PositiveInt | Event, int),
 ]
 
 
@@ -438,7 +414,7 @@ def test_a_valid_argument_is_stored_and_an_invalid_one_is_refused(hint, make):
 
     shelf = replica_of(Shelf).open(Shelf, "a")
     shelf.put(make(2))
-    with pytest.raises(ValueError, match="greater than 0"):
+    with pytest.raises(ValueError, match=r"greater than 0|at most 1"):
         shelf.put(make(-1))
 
 
@@ -522,24 +498,6 @@ def test_checked_calls_keep_the_order_of_overrides():
     assert replica_of(savings, youth).open(youth, "a").take_again(500) == youth().take(500) == 100
 
 
-LIBRARY = """
-import datetime, pydantic
-class Day(pydantic.BaseModel):
-    day: datetime.date
-    @pydantic.field_validator("day", mode="before")
-    @classmethod
-    def parse(cls, text): return datetime.datetime.strptime(str(text), "%d.%m.%Y").date()
-"""
-
-
-def test_a_class_of_a_library_keeps_its_validator():
-    """A later version would capture another one at import, but only in a process that has served an earlier one."""
-    exec(LIBRARY, library := {"__name__": "some_library"})  # noqa: S102
-    day, validator = library["Day"], library["Day"].__pydantic_validator__
-    watch_constructor(day, False)
-    assert day.__pydantic_validator__ is validator
-
-
 def test_an_old_violation_of_one_record_excuses_none_in_another(bank_of):
     def head(hint):
         item = f"class Item(pydantic.BaseModel):\n    name: str\n    stock: {hint}\n@quorate.replicated"
@@ -557,13 +515,13 @@ def test_an_old_violation_of_one_record_excuses_none_in_another(bank_of):
 @pytest.mark.parametrize("place", ["self.counts", "self.shelf.counts"])
 def test_an_old_violation_stays_with_its_key(bank_of, place):
     def head(hint):
-        shelf = "class Shelf(pydantic.BaseModel):\n    counts: dict[int, list[Amount]] = {{}}\n@quorate.replicated"
+        shelf = "class Shelf(pydantic.BaseModel):\n    counts: dict[str, list[Amount]] = {{}}\n@quorate.replicated"
         return HEAD.replace("@quorate.replicated", shelf).format(hint)
 
-    body = "counts: dict[int, list[Amount]] = {}\nshelf: Shelf = Shelf()\ndef do(self, code: str): exec(code)"
+    body = "counts: dict[str, list[Amount]] = {}\nshelf: Shelf = Shelf()\ndef do(self, code: str): exec(code)"
     bank = bank_of(body, head("int"))
-    bank["a"].do(f"{place} = {{0: [-1], 1: [1]}}")
+    bank["a"].do(f"{place} = dict(a=[-1], b=[1])")
     bank.switch(body, head("pydantic.NonNegativeInt"))
-    bank["a"].do(f"{place} = {{1: [2], 0: [5, -1]}}")
+    bank["a"].do(f"{place} = dict(b=[2], a=[5, -1])")
     with pytest.raises(pydantic.ValidationError):
-        bank["a"].do(f"{place} = {{0: [1], 1: [-1]}}")
+        bank["a"].do(f"{place} = dict(a=[1], b=[-1])")

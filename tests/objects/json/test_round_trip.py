@@ -1,0 +1,222 @@
+"""What is read as JSON and sent back is equal, or is refused. Other values come back as they went in, too."""
+
+import json
+from base64 import b64decode
+from dataclasses import dataclass
+from enum import Enum
+from random import Random
+from typing import Annotated, Generic, NamedTuple, TypedDict, TypeVar
+
+import pydantic
+import pytest
+from pydantic import Base64Bytes, Base64Str, BaseModel, Field, Json, SecretBytes, SecretStr, SkipValidation
+
+import quorate
+from objects.validation.test_against_pydantic import draw_annotation
+from quorate.objects.engine.words import parse_word
+from quorate.testing import LocalCluster
+from support.objects.replica import Replica, call_json
+
+Colour = Enum("Colour", {"RED": "BLUE", "BLUE": "RED"})
+BINARY = b"\x89PNG\r\n"
+Hex = Annotated[int, pydantic.BeforeValidator(lambda text: int(text, 16)), pydantic.PlainSerializer(hex)]
+
+
+def desk_for(hint):
+    @quorate.replicated
+    class Desk:
+        value: object = None
+
+        def put(self, value: SkipValidation[hint]) -> None:
+            self.value = value
+
+        def save(self, value: hint) -> None:
+            self.value = value
+
+        @quorate.reads
+        def load(self) -> hint:
+            return self.value
+
+    return Replica(Desk), Desk
+
+
+def sent_back(replica, cls):
+    """Load and save over JSON. Return the JSON and the refusal."""
+    read = parse_word(json.dumps(call_json(replica, cls, "load")))
+    return read, call_json(replica, cls, "save", value=read)
+
+
+class Note(BaseModel):
+    body: Base64Bytes
+    raw: bytes = BINARY
+    colour: Colour = Colour.RED
+    tags: set[str] = set("abcdef")
+
+
+class Aliased(BaseModel):
+    the_count: int = Field(0, alias="theCount")
+
+
+class Mixed(BaseModel):
+    number: Hex
+    inner: Json[Aliased]
+    notes: list[Note | Aliased]
+    names: set[str]
+
+    @pydantic.field_serializer("names", mode="wrap")
+    def _as_they_are(self, names, handler):
+        return handler(names)
+
+
+class Configured(BaseModel, val_json_bytes="base64"):
+    data: bytes
+
+
+class Whole(BaseModel):
+    x: int
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def _parse(cls, given):
+        return {"x": int(given)} if isinstance(given, str) else given
+
+    @pydantic.model_serializer
+    def _write(self):
+        return str(self.x)
+
+
+@dataclass
+class Plain:
+    text: Base64Str
+
+
+class Pair(NamedTuple):
+    text: Base64Str
+
+
+class Members(TypedDict):
+    text: Base64Str
+
+
+Root = pydantic.RootModel[Base64Bytes]
+NOTE = Note(body="UGF5IHRoZSAxMDAgRVVS")
+MIXED = Mixed(number="0xff", inner='{"theCount": 5}', notes=[NOTE, Aliased()], names=set("abcdef"))
+CASES = [
+    *((type(one), one) for one in (NOTE, MIXED, Configured(data=BINARY), Whole(x=1), Root("aGk="))),
+    *((type(one), one) for one in (Plain("test"), Pair("test"))),
+    *((Members, {"text": "test"}), (Base64Str, "test"), (list[Base64Bytes], [BINARY]), (Note | None, NOTE)),
+]
+
+
+@pytest.mark.parametrize(("hint", "value"), CASES, ids=lambda one: getattr(one, "__name__", ""))
+def test_a_value_with_a_serializer_survives_loading_and_saving(hint, value):
+    replica, cls = desk_for(hint)
+    replica.open(cls, "a").put(value)
+    read, refusal = sent_back(replica, cls)
+    assert (refusal, replica.open(cls, "a").load()) == (None, value)
+    if value is MIXED:
+        assert (read["number"], read["names"], read["notes"][0]["$type"]) == ("0xff", list("abcdef"), "Note")
+        schemas = call_json(replica, cls, "*schemas")["components"]
+        assert (schemas["NoteOutput" if "NoteOutput" in schemas else "TaggedNoteOutput"]["properties"]["body"]) == {
+            "type": "string"
+        }
+        assert schemas["MixedOutput"]["properties"]["number"] == schemas["MixedOutput"]["properties"]["names"] == {}
+
+
+class Login(BaseModel):
+    password: SecretStr = SecretStr("")
+    key: SecretBytes = SecretBytes(b"")
+
+
+@pytest.mark.parametrize("login", [Login(password="secret"), Login(key=b"secret")])
+def test_the_stars_of_a_secret_never_overwrite_it(login):
+    replica, cls = desk_for(Login)
+    replica.open(cls, "a").put(login)
+    assert "stars" in sent_back(replica, cls)[1]["message"]
+    assert replica.open(cls, "a").load() == login
+
+
+class Decoded(BaseModel):
+    data: Annotated[bytes, pydantic.BeforeValidator(lambda text: b64decode(text, validate=True))]
+
+
+def test_a_model_that_decodes_without_a_serializer_is_refused_one_way_or_the_other():
+    replica, cls = desk_for(Decoded)
+    replica.open(cls, "a").put(Decoded(data="aGVsbG8="))
+    assert sent_back(replica, cls)[1]["origin"] == "arguments"
+    replica.open(cls, "a").put(Decoded(data="dGVzdA=="))  # "test" is Base64 too
+    assert "would change its `data`" in call_json(replica, cls, "load")["message"]
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 30))])
+def test_each_result_can_be_sent_back(seed):
+    random, count = Random(seed), 0
+    for _ in range(25):
+        hint, draw = draw_annotation(random, [])
+        replica, cls = desk_for(hint)
+        for _ in range(6):
+            text = json.dumps(draw()[1], default=lambda one: one.decode() if type(one) is bytes else str(one))
+            if call_json(replica, cls, "save", value=parse_word(text.replace("Infinity", '"inf"'))) is None:
+                before, count = replica.open(cls, "a").load(), count + 1
+                assert (sent_back(replica, cls)[1], replica.open(cls, "a").load()) == (None, before), (hint, text)
+    assert count > 20
+
+
+@pytest.mark.skipif(pydantic.VERSION < "2.12", reason="it always adds the slash")
+def test_a_url_keeps_its_text():
+    class Issuer(BaseModel, url_preserve_empty_path=True):
+        url: pydantic.AnyHttpUrl
+
+    replica, cls = desk_for(Issuer)
+    replica.open(cls, "a").save(Issuer(url="https://id.example"))
+    assert sent_back(replica, cls) == ({"url": "https://id.example"}, None)
+    assert str(replica.open(cls, "a").load().url) == "https://id.example"
+
+
+Item = TypeVar("Item")
+
+
+Shape = TypeVar("Shape", bound=pydantic.create_model("Point", x=(float, ...)))
+
+
+class Feature(BaseModel, Generic[Shape]):
+    part: Shape
+
+
+@dataclass
+class Boxed(Generic[Shape]):
+    part: Shape
+
+
+def test_the_bound_of_a_type_variable_is_followed():
+    point = Shape.__bound__
+
+    @quorate.replicated
+    class Atlas:
+        def add(self, feature: Feature, boxed: Boxed, bare: Shape) -> float:
+            return feature.part.x + boxed.part.x + bare.x
+
+    replica, one = Replica(Atlas), point(x=1)
+    assert replica.open(Atlas, "a").add(Feature[point](part=one), Boxed(one), one) == 3
+    assert call_json(replica, Atlas, "add", feature={"part": {"x": 1}}, boxed={"part": {"x": 1}}, bare={"x": 1}) == 3
+    with pytest.raises(TypeError, match="Expected `Point`"):
+        replica.open(Atlas, "a").add(Feature(part=one), Boxed(one), 5)
+
+
+class Page(BaseModel, Generic[Item]):
+    items: list[Item]
+
+
+@quorate.replicated
+class Pages:
+    last: Page | None = None
+
+    def first(self):
+        self.last = self.last or Page[bytes](items=[b"a"])
+        return self.last
+
+
+def test_a_generic_model_arrives_as_that_model():
+    pages = LocalCluster().open(Pages, "a")
+    for _ in range(2):
+        assert (isinstance(page := pages.first(), Page), page.items) == (True, [b"a"])
