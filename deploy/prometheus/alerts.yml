@@ -1,5 +1,5 @@
 # Alerts for Quorate; docs/operations/monitoring.md says what to do about each.
-# `critical` means that clients get no answers, or cannot write. A client can raise an alert only by filling the disks.
+# `critical` means that clients get no answers, or cannot write. A client can raise an alert only by filling disks or memory.
 groups:
   - name: quorate
     rules:
@@ -109,7 +109,13 @@ groups:
         expr: count by (cluster_id) (quorate_disk_alarm == 1) * 3 > max by (cluster_id) (quorate_replicas) - 1
         for: 30s
         labels: {severity: critical}
-        annotations: {summary: "The disks are nearly full, and writes that add data are refused"}
+        annotations: {summary: "Disks or memory are nearly full, and writes that add data are refused"}
+
+      - alert: QuorateMemoryFillsUp
+        expr: quorate_memory_room_bytes < 0.05 * quorate_memory_limit_bytes
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "The memory of replica {{ $labels.replica }} is nearly full"}
 
       - alert: QuorateVolumesExceedDisk
         expr: quorate_disk_promised_bytes > clamp_min(quorate_disk_room_bytes, 0)

@@ -159,12 +159,25 @@ tests:
         alertname: QuorateDiskAlarm
         exp_alerts:
           - exp_labels: {severity: "critical", cluster_id: "a"}
-            exp_annotations: {summary: "The disks are nearly full, and writes that add data are refused"}
+            exp_annotations: {summary: "Disks or memory are nearly full, and writes that add data are refused"}
       - eval_time: 13m
         alertname: QuorateVolumesExceedDisk
         exp_alerts:
           - exp_labels: {severity: "warning", replica: "1", cluster_id: "a"}
             exp_annotations: {summary: "The disk of replica 1 cannot hold the volumes when they are full"}
+
+  - name: the memory of one replica fills up
+    interval: 1m
+    input_series:
+      - {series: 'quorate_memory_limit_bytes{cluster_id="a",replica="0"}', values: 1000x30}
+      - {series: 'quorate_memory_room_bytes{cluster_id="a",replica="0"}', values: 300x5 40x24}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: QuorateMemoryFillsUp}
+      - eval_time: 17m
+        alertname: QuorateMemoryFillsUp
+        exp_alerts:
+          - exp_labels: {severity: "warning", replica: "0", cluster_id: "a"}
+            exp_annotations: {summary: "The memory of replica 0 is nearly full"}
 
   - name: a disk fills up, and another hangs
     interval: 1m

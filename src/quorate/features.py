@@ -123,5 +123,6 @@ WORD_ERRORS: Final = 7  # a word that fits neither as JSON nor as text gets the 
 ONE_CALL_BEHIND_DROP: Final = 7  # in the rest of that batch, each key gets one call and one timer
 FILLERS_WITHOUT_TICK: Final = 7  # the batches that fill a checkpoint interval fire no timers
 PLAIN_RECORDS: Final = 7  # in all versions of classes, the rules of docs/reference/constraints.md
+MEMORY_IN_ERRORS: Final = 7  # a refusal for lack of room names memory as well as the disks
 CONSUMER_ATTEMPTS: Final = 7  # a stream's consumer is created and seen when it tries to read or claim
 LIBRARIES_IN_BACKUPS: Final = 7  # a full backup names the replicas' libraries, in a field that 0.6 refuses

@@ -61,10 +61,30 @@ def test_space_2_the_alarm_takes_f_plus_1_replicas(rules, count, faults, authent
     measure(group, PLENTY, *range(faults))
     measure(group, Space(1, RESERVE), faults)  # within the hysteresis
     assert alarms(group) == {True}
-    assert group.replicas[faults].usable_room(Space(1, RESERVE)) == 1 - RESERVE // 16
+    assert group.replicas[faults].usable_room(Space(1, RESERVE), 1) == 1 - RESERVE // 16
     measure(group, PLENTY, faults)
     assert alarms(group) == {False}
     assert not any(replica.report().incidents for replica in group.replicas)
+
+
+@BOTH_RULES
+def test_space_2_full_memory_counts_like_a_full_disk(rules):
+    group, full = Group(4, SETTINGS, rules=rules), PLENTY._replace(memory_room=-1)
+    measure(group, full, 0)
+    assert alarms(group) == {False}
+    measure(group, LOW, 1)
+    assert alarms(group) == {True}
+    measure(group, PLENTY, 0)
+    assert alarms(group) == {False}
+    assert full.headroom == LOW.headroom
+
+
+@pytest.mark.parametrize(("memory_room", "reports"), [(1 << 30, 0), (100 << 20, 1)])
+def test_space_6_a_new_cluster_reports_only_a_small_memory_and_never_as_its_capacity(memory_room, reports):
+    group = Group(4, SETTINGS)
+    measure(group, PLENTY._replace(memory_room=memory_room, promised=32 << 30, grown=0), 0)
+    row = group.replicas[1].core.tables.disks.row(group.replicas[0].core.auth.public_key)
+    assert (row.number, row.report.capacity) == (reports, None)
 
 
 def test_space_1_nothing_is_ordered_with_enough_space_or_before_format_4():

@@ -9,7 +9,7 @@ import quorate
 from quorate.files.protocol import operations as op
 from quorate.objects.proxy.opened import wait_call
 from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation
-from quorate.redis.engine.errors import OUT_OF_DISK
+from quorate.redis.engine.errors import OUT_OF_DISK, OUT_OF_ROOM
 from support.files.machine import Machine
 from support.objects.replica import Replica
 from support.redis.subjects import AGREED_TIME, command
@@ -75,11 +75,12 @@ def test_locks_work_and_queues_drain():
     assert queue.done(queue.take(5).number)
 
 
-def test_redis_refuses_as_at_maxmemory():
-    service, refusal = RedisService(), OUT_OF_DISK.encode()
+@pytest.mark.parametrize(("state_format", "refusal"), [(6, OUT_OF_DISK.encode()), (7, OUT_OF_ROOM.encode())])
+def test_redis_refuses_as_at_maxmemory(state_format, refusal):
+    service = RedisService()
 
     def run(operation, is_full=True):
-        context = quorate.Context(b"c", AGREED_TIME, b"", 1, is_disk_full=is_full)
+        context = quorate.Context(b"c", AGREED_TIME, b"", 1, is_disk_full=is_full, state_format=state_format)
         return service.execute(encode_operation(operation), context)
 
     write, read, delete = command("SET", "a", 1), command("GET", "a"), command("DEL", "a")
@@ -159,7 +160,7 @@ def test_redis_refuses_a_small_command_that_adds_more_than_the_headroom(line):
 
     run("SETBIT text 80000 1", "SADD set " + "x" * 10_000, *["XADD stream * a b"] * 300, "XGROUP CREATE stream g 0")
     service.disk_headroom[0] = 5000
-    assert run(line) + run("EXISTS new", "SET a b") == b"-%b\r\n:0\r\n+OK\r\n" % OUT_OF_DISK.encode()
+    assert run(line) + run("EXISTS new", "SET a b") == b"-%b\r\n:0\r\n+OK\r\n" % OUT_OF_ROOM.encode()
     assert service.disk_headroom[0] == 5000
     service.disk_headroom[0] = 15_000
     assert not run(line).startswith(b"-")

@@ -14,7 +14,7 @@ from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.diagnosis import who_lacks_format
-from quorate.monitor.disks import nearly_full_disks, would_raise_alarm
+from quorate.monitor.disks import nearly_full_disks, nearly_full_memory, would_raise_alarm
 from quorate.monitor.survey import ask_all
 
 
@@ -35,6 +35,7 @@ async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | Non
     lacking = list(who_lacks_format(report.replicas, STATE_FORMAT))
     if would_raise_alarm(report.replicas):
         lacking += ["the new format would refuse writes", *nearly_full_disks(report.replicas)]
+        lacking += nearly_full_memory(report.replicas)
     if lacking:
         raise RequestFailed(f"nothing was changed: {'; '.join(lacking)}")
     if report.state_format == features.DECLARED_CHECKS:

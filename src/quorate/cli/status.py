@@ -55,6 +55,7 @@ _COLUMNS: Final = {
     "stable_checkpoint": "stable\ncheckpoint",
     "state_digest": "state\ndigest",
     "view_changes": "view\nchanges",
+    "memory": "memory,\nMB",
 }
 _TEXTS: Final = frozenset({"address", "reachable", "role", "status", "core", "state_digest"})
 _DIGEST_SHOWN: Final = 8
@@ -229,6 +230,8 @@ def _cell(name: str, replica: Mapping[str, Any]) -> str:
         return "-"
     if name == "native_turns":
         return f"{value / max(replica['turns'] or 0, value, 1):.1%}"
+    if name == "memory":
+        return f"{value['size_bytes'] >> 20}/{value['limit_bytes'] >> 20}"
     if isinstance(value, bool):
         return "yes" if value else "no"
     return str(value)[:_DIGEST_SHOWN] if name == "state_digest" else str(value)

@@ -53,7 +53,7 @@ _OPERATION_FAILED: Final = (
     "the service failed at this operation, or its result was above reply_bytes_max: see the replicas' logs"
 )
 _ONLY_READS: Final = "this client may only read, and the operation may change something: it was not executed"
-_DISK_FULL: Final = "not executed, as the replicas' disks are nearly full: delete data, or enlarge the disks"
+_DISK_FULL: Final = "not executed, as the replicas' disks or memory are nearly full: delete data, or enlarge them"
 _ABORTED: Final = (
     "the replicas dropped this call, and it changed nothing: it exceeded call_cpu_ms, ran out of memory, crashed them, "
     "or was skipped by an operator; their logs name the cause. After repeated drops they refuse the method for a "

@@ -86,6 +86,8 @@ class Hooks:
     """Create the service from the cluster's settings. It is created again when a reconfiguration changes its limits."""
     promised_disk_bytes: Callable[[], int] | None
     """The disk space that the service's quotas allow."""
+    stored_row_count: Callable[[], int] | None
+    """The number of rows that the service holds in memory, for an estimate of its size."""
     record_changes: Callable[[dict[Path, bytes]], None] | None
     """From now on, put each changed leaf into this dictionary. That saves searching the tree at a checkpoint."""
 

@@ -16,6 +16,7 @@ SHORT_PAUSE: Final = 1_000_000
 LONG_PAUSE: Final = 10_000_000
 """Microseconds between forced checkpoints."""
 AMPLE_ROOM: Final = 4 << 30
+AMPLE_MEMORY_ROOM: Final = 512 << 20
 NEW_CLUSTER_GROWTH: Final = 64 << 20
 """Growth between two checkpoints at which a new cluster with ample space starts disk reports."""
 _TOLERANCE_MIN: Final = 1 << 20
@@ -27,11 +28,11 @@ def grown_on_disk(core: Core) -> int:
     return decode_table(held[max(held)].tables.disks)[1] if held else 0
 
 
-def usable_room(core: Core, space: Space) -> int:
-    """Return the disk bytes left for the state. If negative, this replica reports its disk as low. A disk already
-    reported low must regain an extra margin, to prevent flapping."""
+def usable_room(core: Core, space: Space, room: int) -> int:
+    """Return how much of a *room* is left for the state. If that is negative, this replica reports that it is low on
+    space. One that has reported so must regain an extra margin, to prevent flapping."""
     is_low = core.tables.disks.row(core.auth.public_key).report.is_low
-    return space.room - (space.reserve // RESERVED_INTERVALS if is_low else 0)
+    return room - (space.reserve // RESERVED_INTERVALS if is_low else 0)
 
 
 def needs_action(core: Core, space: Space, last_executed: int) -> bool:
@@ -77,7 +78,8 @@ def force_checkpoint(core: Core, space: Space) -> None:
 def _forces_checkpoints(core: Core, space: Space) -> bool:
     """Whether this replica is the primary and should force checkpoints: after much growth, during the disk alarm, or
     close to it, as the alarm may clear in the middle of a cleanup."""
-    return core.is_primary and (core.tables.disks.alarm or space.room < space.reserve or _has_grown_much(core, space))
+    is_close = space.least_room < space.reserve
+    return core.is_primary and (core.tables.disks.alarm or is_close or _has_grown_much(core, space))
 
 
 def _has_grown_much(core: Core, space: Space) -> bool:
@@ -100,7 +102,8 @@ def _due_report(core: Core, space: Space, last_executed: int) -> DiskReport | No
     is_upgraded = core.configuration.state_format < features.DISK_ALARM  # its limits may be an administrator's choice
     capacity = space.room if not is_upgraded and 0 < space.room < space.promised else None
     limit = _limit(core, space, recorded.limit, last_executed)
-    report = table.updated(key, DiskReport(usable_room(core, space) < 0, capacity, limit), last_executed + 1)
+    is_low = usable_room(core, space, space.least_room) < 0
+    report = table.updated(key, DiskReport(is_low, capacity, limit), last_executed + 1)
     return None if report == recorded else report
 
 
@@ -108,7 +111,7 @@ def _limit(core: Core, space: Space, recorded: int | None, last_executed: int) -
     """SPACE-6: return the growth limit to report. Small changes are not worth a request."""
     table = core.tables.disks
     is_new = table.is_empty and last_executed <= NEW_CLUSTER_BATCHES and table.grown < NEW_CLUSTER_GROWTH
-    if space.grown is None or (is_new and space.room >= AMPLE_ROOM):
+    if space.grown is None or (is_new and space.room >= AMPLE_ROOM and space.memory_room >= AMPLE_MEMORY_ROOM):
         return None
     limit = space.grown + space.headroom
     is_close = recorded is not None and abs(limit - recorded) <= max(space.headroom // 8, _TOLERANCE_MIN)

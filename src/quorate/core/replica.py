@@ -251,9 +251,9 @@ class Replica:
         """Return the state's growth on disk, for the next `Space.grown`. Does not interrupt the native core."""
         return disk_space.grown_on_disk(self._core)
 
-    def usable_room(self, space: Space) -> int:
+    def usable_room(self, space: Space, room: int) -> int:
         """Return the usable disk space to show to operators. Thread-safe."""
-        return disk_space.usable_room(self._core, space)
+        return disk_space.usable_room(self._core, space, room)
 
     def must_note_space(self, space: Space) -> bool:
         """Whether a disk measurement must be passed to `note_space`. Does not interrupt the native core."""

@@ -1,10 +1,11 @@
-"""A replica's reserve of free disk space."""
+"""A replica's reserve of free disk space and memory."""
 
 from __future__ import annotations
 
 from typing import Final, NamedTuple
 
 from quorate.config import Settings
+from quorate.contract.headroom import NO_LIMIT
 from quorate.contract.hooks import Hooks
 from quorate.errors import NotReady
 
@@ -26,7 +27,7 @@ fit."""
 
 
 class Space(NamedTuple):
-    """A measurement of a replica's disk, in bytes."""
+    """A measurement of a replica's disk and memory, in bytes."""
 
     room: int
     """Space left for the state. Negative once the reserve is in use."""
@@ -35,15 +36,22 @@ class Space(NamedTuple):
     """Additional space that the state would need at the service's own limits."""
     grown: int | None = None
     """`DiskTable.grown` at a checkpoint that was on disk before the measurement. None: report no limit."""
+    memory_room: int = NO_LIMIT
+    """Like `room`, but in memory."""
+
+    @property
+    def least_room(self) -> int:
+        """The room on disk or in memory, whichever is less."""
+        return min(self.room, self.memory_room)
 
     @property
     def headroom(self) -> int:
         """Bytes that the state may grow beyond `grown`."""
-        return max(0, self.room + self.reserve - self.reserve * _KEPT_PERCENT // 100) // GROWTH_FACTOR
+        return max(0, self.least_room + self.reserve - self.reserve * _KEPT_PERCENT // 100) // GROWTH_FACTOR
 
 
 def reserve_of(disk_bytes: int, settings: Settings) -> int:
-    """The space to keep free on a disk of this size."""
+    """The space to keep free on a disk, or in a memory, of this size."""
     wanted = RESERVED_INTERVALS * max(settings.checkpoint_bytes, settings.batch_bytes_max)
     return min(wanted, RESERVE_MAX, disk_bytes * RESERVED_PERCENT_MAX // 100)
 

@@ -263,10 +263,15 @@ def xattr_names(directory: int, name: bytes) -> list[str]:
     return []
 
 
+def process_bytes(field: str) -> int:
+    """Return one of this process's sizes in Linux, such as VmData, or 0 if it is not known."""
+    return int(_status(Path("/proc/self")).get(field, "0").split()[0]) * 1024
+
+
 def limit_memory_growth(size: int) -> None:
     """Allow this process to allocate at most *size* more bytes. Linux only; elsewhere this does nothing."""
-    if used := _status(Path("/proc/self")).get("VmData"):
-        limit = int(used.split()[0]) * 1024 + size
+    if used := process_bytes("VmData"):
+        limit = used + size
         with suppress(ValueError):  # it has a lower limit already
             resource.setrlimit(resource.RLIMIT_DATA, (limit, limit))
 

@@ -121,6 +121,16 @@ class Disk(Struct, frozen=True):
     """Additional space that the state would need if all volumes were full."""
 
 
+class Memory(Struct, frozen=True):
+    """A replica's memory."""
+
+    limit_bytes: Natural
+    size_bytes: Natural
+    """The size of the process."""
+    room_bytes: Annotated[int, Meta(gt=-(2**63), le=2**63 - 1)] | None = None
+    """By how much the state may still grow. None if it is on disk."""
+
+
 class Report(Struct, frozen=True, kw_only=True):
     """A replica's status report. Every field has a default, as other releases may send fewer or more."""
 
@@ -209,6 +219,7 @@ class Report(Struct, frozen=True, kw_only=True):
     approvals_needed: int | None = None
     approved_version: str | None = None
     disk: Disk | None = None
+    memory: Memory | None = None
     conditions: list[str] = []
     peers: dict[_Digits, Heard] | None = None
     batches_behind: Natural = 0

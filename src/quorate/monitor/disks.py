@@ -1,8 +1,9 @@
-"""Diagnoses full, slow and hanging disks from the replicas' reports. Pure."""
+"""Diagnoses full memory, and full, slow and hanging disks, from the replicas' reports. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from math import inf
 from typing import Final
 
 from quorate.core.quorum import quorums_of
@@ -72,9 +73,28 @@ def _usable_bytes(disk: Disk) -> int:
     return (disk.free_bytes or 0) if disk.room_bytes is None else disk.room_bytes
 
 
+def _memory_room(replica: Replica) -> float:
+    return inf if replica.memory is None or replica.memory.room_bytes is None else replica.memory.room_bytes
+
+
+def nearly_full_memory(replicas: Sequence[Replica]) -> Iterator[str]:
+    """Return a note for each replica whose state has little room left in memory."""
+    for replica in replicas:
+        if replica.memory and (room := _memory_room(replica)) < _FREE_SHARE_MIN * replica.memory.limit_bytes:
+            yield (
+                f"replica {replica.id} has room for {max(0, int(room)) >> 20:,} MB more in its memory of "
+                f"{replica.memory.limit_bytes >> 20:,} MB: delete data, or add memory"
+            )
+
+
 def disk_alarm(replicas: Sequence[Replica]) -> Iterator[str]:
     """Report a problem if f + 1 replicas have the disk alarm on."""
-    if sum(replica.disk_alarm for replica in replicas) >= quorums_of(len(replicas)).weak:
+    weak = quorums_of(len(replicas)).weak
+    if sum(replica.disk_alarm for replica in replicas) < weak:
+        return
+    if sum(_memory_room(replica) < ((replica.disk and replica.disk.room_bytes) or inf) for replica in replicas) >= weak:
+        yield "the memory is nearly full, so writes that add data are refused: delete data, or add memory"
+    else:
         yield (
             "the disks are nearly full, so writes that add data are refused: delete data, or enlarge the disks; "
             "a running backup may hold deleted data until it ends"
@@ -82,8 +102,8 @@ def disk_alarm(replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def would_raise_alarm(replicas: Sequence[Replica]) -> bool:
-    """Whether f + 1 replicas have less free disk space than their reserve: the condition for the disk alarm."""
-    rooms = (replica.disk.room_bytes or 0 for replica in replicas if replica.disk)
+    """Whether f + 1 replicas have no room on disk or in memory: the condition for the disk alarm."""
+    rooms = (min(replica.disk.room_bytes or 0, _memory_room(replica)) for replica in replicas if replica.disk)
     return sum(room < 0 for room in rooms) >= quorums_of(len(replicas)).weak
 
 

@@ -216,6 +216,7 @@ def _disks(case: _Case) -> Trial:
     findings += _all("now", [*disks.damaged_files(case.replicas), *diagnosis.old_copies(case.replicas, case.terms)])
     findings += _all("soon", [*disks.nearly_full_disks(case.replicas), *disks.slow_disks(case.replicas), *damaged])
     findings += _all("now", disks.disk_alarm(case.replicas)) + _all("soon", disks.oversized_volumes(case.replicas))
+    findings += _all("soon", disks.nearly_full_memory(case.replicas))
     findings += _disks_of_the_silent(case)
     if case.evidence.configuration.settings.durability == "memory":
         return Trial(False, [*findings, Finding("note", "nothing is on disk: the data ends when all replicas stop")])

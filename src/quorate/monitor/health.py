@@ -28,6 +28,7 @@ from quorate.monitor.disks import (
     hanging_disks,
     is_full,
     nearly_full_disks,
+    nearly_full_memory,
     oversized_volumes,
 )
 from quorate.monitor.links import Pair, can_form_quorums, dead_links, describe_links, fully_linked, seen_by_others
@@ -105,7 +106,7 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
         found.problems.extend(describe(replicas))
     problems = [*found.problems, *disk_alarm(replicas), *refused_format(replicas, quorums)]
     found.notes.extend(seen_by_others(replicas, quorums.weak, settings.status_interval_ms))
-    found.notes.extend([*nearly_full_disks(replicas), *oversized_volumes(replicas)])
+    found.notes.extend([*nearly_full_disks(replicas), *nearly_full_memory(replicas), *oversized_volumes(replicas)])
     silent = sum(1 for replica in replicas if replica.status in (LOST_VOTES, RECOVERING) or replica.votes_lost)
     return Health(
         n=quorums.replica_count,

@@ -29,7 +29,7 @@ _GAUGES: Final = {
     "stalled_seconds": ("stalled_seconds", "For how long nothing was executed although something waits."),
     "needs_state": ("needs_state", "1 while it has to fetch a checkpoint from the others."),
     "state_format": ("state_format", "The format of the replicated state."),
-    "disk_alarm": ("disk_alarm", "1 while the cluster refuses new data, because f + 1 disks are nearly full."),
+    "disk_alarm": ("disk_alarm", "1 while the cluster refuses new data, because disks or memory are nearly full."),
     "client_links": ("client_links", "Open connections of clients."),
 }
 _COUNTERS: Final = {
@@ -121,6 +121,9 @@ def _add_standing(families: Families, report: Report) -> None:
     for name, (field, text) in _GAUGES.items():
         families.gauge(name, text, getattr(report, field))
     families.gauge("clock_timestamp_seconds", "The time on the replica's clock.", (report.clock_us or 0) / 1e6)
+    if (memory := report.memory) is not None:
+        families.gauge("memory_limit_bytes", "The memory that the replica may use.", memory.limit_bytes)
+        families.gauge("memory_room_bytes", "By how much the state may still grow in memory.", memory.room_bytes)
     for name, (field, text) in _COUNTERS.items():
         families.counter(name, text, getattr(report, field))
 

@@ -98,6 +98,10 @@ class StateLog:
         self._freed: dict[int, int] = {}
         """For each segment without live leaves, the first checkpoint that does not need it."""
 
+    def live_bytes(self) -> int:
+        """The size of the newest checkpoint's leaves. Thread-safe."""
+        return self._live_bytes
+
     @property
     def spare_bytes(self) -> int:
         """Zero, or minus the number of bytes by which the files may still grow even if the state does not.

@@ -194,9 +194,9 @@ class Assembly:
     def disk(self) -> Disk:
         """Return the disk's health and free space. Thread-safe."""
         disk, space = self.disk_probe.disk, self.space_watch.space
-        if space is None:
+        if space is None or self.found.keeper is None:
             return disk
-        return replace(disk, room_bytes=self.replica.usable_room(space), promised_bytes=space.promised)
+        return replace(disk, room_bytes=self.replica.usable_room(space, space.room), promised_bytes=space.promised)
 
     def retire(self) -> None:
         """Break reference cycles when the configuration ends. The garbage collector cannot see through native code."""

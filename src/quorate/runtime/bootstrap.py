@@ -436,6 +436,7 @@ def _watch_storage(assembly: Assembly) -> FileWatch:
         keeper.look(interval / 1000)
     files = FileWatch(assembly.folder, assembly.found, log_damage)
     assembly.inspector.damaged_files = files.damaged_files
+    assembly.inspector.memory = assembly.space_watch.memory
     return files
 
 

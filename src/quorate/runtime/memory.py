@@ -1,8 +1,9 @@
-"""Releases unused memory before and after a replica loads its state."""
+"""Estimates the memory of a replica's state, and releases unused memory before and after the state is loaded."""
 
 from __future__ import annotations
 
 import gc
+import sys
 from contextlib import suppress
 from typing import Final
 
@@ -16,6 +17,20 @@ _FREED_BYTES_KEPT: Final = 64 << 20
 _BLOCK_BYTES_REUSED: Final = 16 << 20
 _COLLECTIONS_MAX: Final = 6
 _FREEZER: Final = Freezer()
+_ROW_BYTES: Final = 150
+_OBJECT_BYTES: Final = 80
+"""What a table's row, and a Python object, take beyond their stored bytes."""
+_OBJECTS_OF_THE_PROGRAM: Final = 500_000
+
+
+def estimate_state(stored_bytes: int, rows: int) -> int:
+    """Estimate the memory of a state. Unlike the size of the process, the estimate falls when data are deleted.
+
+    The elements of Redis's containers are Python objects, which take many times their stored size. The interpreter's
+    count covers them, and whatever else a service keeps, without a walk through the state.
+    """
+    objects = max(0, sys.getallocatedblocks() - _OBJECTS_OF_THE_PROGRAM)
+    return stored_bytes + rows * _ROW_BYTES + objects * _OBJECT_BYTES
 
 
 def drop_state(service: Service) -> None:

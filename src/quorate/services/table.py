@@ -137,6 +137,10 @@ class TableService:
         table."""
         return None if has_own_state(self, TableService) else self.table.tracker
 
+    def stored_row_count(self) -> int:
+        """The number of keys, from which a replica estimates how much memory is left."""
+        return len(self.table)
+
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the table under *sequence_number*. Returns its digest, or None if there is much to hash."""
         self.table.freeze(sequence_number)

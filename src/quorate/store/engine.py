@@ -40,6 +40,7 @@ class MemoryEngine:
 
     def __init__(self, values: Changes | None = None) -> None:
         self.values = dict(values or {})
+        self.stored_bytes = sum(map(len, self.values.values()))
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of *key*, or None."""
@@ -52,6 +53,7 @@ class MemoryEngine:
     def write(self, changes: Changes) -> None:
         """Apply the changes. An empty value deletes its key."""
         for key, value in changes.items():
+            self.stored_bytes += len(value or b"") - len(self.values.get(key, b""))
             if value:
                 self.values[key] = value
             else:
@@ -60,6 +62,7 @@ class MemoryEngine:
     def renew(self) -> None:
         """Delete all values."""
         self.values.clear()
+        self.stored_bytes = 0
 
     def close(self) -> None:
         """There is nothing to close."""

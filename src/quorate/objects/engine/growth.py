@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from itertools import starmap
 from typing import Final
 
+from quorate import features
 from quorate.contract.headroom import NO_LIMIT
 from quorate.core.ports import Context
 from quorate.objects.coordination.lock_queues import WAIT, has_queue
@@ -17,6 +18,7 @@ from quorate.objects.wire.calls import Call
 
 _ENOSPC: Final = 28
 _NO_SPACE: Final = "the replicas' disks lack room: write less, delete data, or enlarge the disks"
+_NO_ROOM: Final = "the replicas' disks or memory lack room: write less, delete data, or enlarge them"
 _ALWAYS_ALLOWED: Final = frozenset({"renew", "release", "resign", "take", "done"})
 """Methods of batteries allowed even on a full disk, so that lease holders can finish and queues can drain."""
 _ALLOWED_DURING_ALARM: Final = frozenset({"acquire", "stand", WAIT.name})
@@ -34,12 +36,12 @@ def refuse_growth(
     if not outgrows(before, after, 0 if context.is_disk_full else headroom):
         return
     if outgrows(before, after, min(_allowance(registry, call, before, headroom, context) for call in calls)):
-        raise no_space()
+        raise no_space(context)
 
 
-def no_space() -> OSError:
-    """The error of an operation for which the disks lack room."""
-    return OSError(_ENOSPC, _NO_SPACE)
+def no_space(context: Context) -> OSError:
+    """The error of an operation for which the replicas lack room."""
+    return OSError(_ENOSPC, _NO_ROOM if context.state_format >= features.MEMORY_IN_ERRORS else _NO_SPACE)
 
 
 def outgrows(before: Rows, after: ChangedRows, allowed: int) -> bool:

@@ -159,7 +159,7 @@ class ObjectsService(TableService):
             self.write(rows)
             attempt.check_limit(self.table)
             if context.is_disk_full or self.disk_headroom[0] < outcomes.OVERHEAD_BYTES:
-                raise no_space()
+                raise no_space(context)
         except (KeyReused, TooManyKeys, OSError) as error:
             return self._raised(error, 0, True, context.state_format)
         self._may_succeed_later = False

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from quorate import features
+
 
 class CommandError(Exception):
     """A command failed without changing anything. `text` is the error reply, starting with a code such as ERR."""
@@ -29,10 +31,12 @@ class NoSpace(CommandError):
 
 
 class OutOfHeadroom(NoSpace):
-    """A command would add more than the disks can take. It ends a script, which is undone."""
+    """A command would add more than the replicas can take. It ends a script, which is undone."""
 
-    def __init__(self) -> None:
-        super().__init__(OUT_OF_DISK)
+
+def out_of_room(state_format: int) -> str:
+    """Return the error of a command for which the replicas lack room."""
+    return OUT_OF_ROOM if state_format >= features.MEMORY_IN_ERRORS else OUT_OF_DISK
 
 
 class NeedsOrder(Exception):
@@ -53,6 +57,7 @@ SAME_OBJECT = "ERR source and destination objects are the same"
 DATABASE_OUT_OF_RANGE = "ERR DB index is out of range"
 STRING_TOO_LONG = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
 OUT_OF_DISK = "OOM command not allowed when the replicas' disks lack room: write less, delete keys, or enlarge them"
+OUT_OF_ROOM = "OOM command not allowed when the replicas' disks or memory lack room: delete keys, or enlarge them"
 PROTOCOL_ERROR = "ERR Protocol error: an operation holds RESP arrays of bulk strings, whole ones, and nothing else"
 REPLY_TOO_LARGE = "ERR the replies of one operation exceed the limit of this service, ask for less at once"
 REPLY_HAS_NO_ROOM = "ERR the command was executed, but its reply exceeds the limit of this service"

@@ -51,7 +51,7 @@ class Keyspace:
         self.whole: Table[Any] = Table(PlainCodec(), Shape(bits=1, levels=1), prefix=(DATABASES,))
         """The table of global state, shared by all databases."""
         self.journal = Journal()
-        self.work = Work()
+        self.work = Work(self.clock)
         self.tracker = Tracker()
         self._whole = whole = self.journal.around(self.whole)
         """The global state table (`whole`), wrapped for undo logging. Commands must write through this."""
@@ -94,6 +94,10 @@ class Keyspace:
         for table in tables:  # a large value changes together with its key, so its pages need no tracking
             table.tracker = self.tracker
         return Forest([*tables, self._pages.table], later=3)
+
+    def row_count(self) -> int:
+        """The number of keys in all databases, and of pages of large values."""
+        return sum(len(database.table) for database in self._tables) + len(self._pages.table)
 
     def monotonic(self, microseconds: int) -> int:
         """Convert an agreed time to the monotonic scale of `Clock.milliseconds`."""

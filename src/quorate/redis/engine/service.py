@@ -21,9 +21,9 @@ from quorate.redis.engine.catalogue import command_for, command_named
 from quorate.redis.engine.command import Call, Kind
 from quorate.redis.engine.commands.dumping import exported
 from quorate.redis.engine.errors import (
-    OUT_OF_DISK,
     CommandError,
     NeedsOrder,
+    out_of_room,
     string_too_long,
 )
 from quorate.redis.engine.hot import ALL, Begun, new_hot_commands
@@ -113,6 +113,7 @@ class RedisService:
         self.state_was_repaired = self._keyspace.rebuild_indexes
         self.fetch = self._keyspace.fetch
         self.record_changes = self._keyspace.record_changes
+        self.stored_row_count = self._keyspace.row_count
 
     @classmethod
     def for_settings(cls, settings: Settings) -> Self:
@@ -140,7 +141,7 @@ class RedisService:
                     if piece.size > largest:
                         raise string_too_long(self._keyspace.longest_string)
                     if context.is_disk_full:
-                        raise CommandError(OUT_OF_DISK)
+                        raise CommandError(out_of_room(context.state_format))
                     pieces.put(client, piece, now, largest)
                     return b""
                 case Fetch() as fetch:

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from quorate import features
-from quorate.redis.engine.errors import OUT_OF_DISK, CommandError, NoSpace
+from quorate.redis.engine.errors import CommandError, NoSpace, out_of_room
 from quorate.redis.engine.events import CLASS_OF, Change, Event, events_of
 from quorate.redis.engine.memory import GROWING, OUT_OF_MEMORY
 
@@ -52,7 +52,7 @@ class Watcher:
     @property
     def why_full(self) -> str:
         """Return the out-of-disk or out-of-memory error."""
-        return OUT_OF_DISK if self._is_disk_full else OUT_OF_MEMORY
+        return out_of_room(self._keyspace.clock.state_format) if self._is_disk_full else OUT_OF_MEMORY
 
     def note(self, database: Database, key: bytes) -> None:
         """Record that a key is about to change."""

@@ -10,7 +10,8 @@ from typing import Final
 
 from quorate.contract.budget import new_budget
 from quorate.contract.headroom import new_headroom
-from quorate.redis.engine.errors import OutOfHeadroom
+from quorate.redis.engine.clock import Clock
+from quorate.redis.engine.errors import OutOfHeadroom, out_of_room
 
 A_MILLISECOND: Final = 1_000_000
 A_COMMAND: Final = 1500
@@ -64,9 +65,10 @@ def cost_of_compiled(arguments: list[bytes]) -> int:
 class Work:
     """The remaining work budget and disk headroom of the current operation."""
 
-    __slots__ = ("headroom", "largest_split", "left", "looked_at", "paid_for", "request_budget")
+    __slots__ = ("_clock", "headroom", "largest_split", "left", "looked_at", "paid_for", "request_budget")
 
-    def __init__(self) -> None:
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
         self.paid_for: set[bytes] = set()
         """The digests of the scripts whose compilation the operation has paid for."""
         self.left = UNLIMITED
@@ -95,7 +97,7 @@ class Work:
         """
         if size > 0:
             if size > self.headroom[0]:
-                raise OutOfHeadroom
+                raise OutOfHeadroom(out_of_room(self._clock.state_format))
             self.headroom[0] -= size
 
     def owe_for_split(self, work: int) -> None:

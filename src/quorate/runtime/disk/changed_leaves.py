@@ -59,6 +59,27 @@ class RecordedLeaves:
         return taken
 
 
+class LeafSizes:
+    """Counts the stored bytes of a service whose checkpoints are not written. It needs the `record_changes` hook."""
+
+    def __init__(self, service: Service) -> None:
+        self._changed = RowChanges()
+        self._sizes: dict[Path, int] = {}
+        self._total = 0
+        if (record := hooks_of(service).record_changes) is not None:
+            record(self._changed)
+
+    def live_bytes(self) -> int:
+        """The size of the newest checkpoint's leaves. Call it often: the changed leaves are kept until then."""
+        for path, change in self._changed.items():
+            size = change[1] if isinstance(change, tuple) else len(change)
+            self._total += size - self._sizes.pop(path, 0)
+            if size:
+                self._sizes[path] = size
+        self._changed.clear()
+        return self._total
+
+
 class SearchedLeaves:
     """Finds changed leaves by comparing digests with the last written tree, in time proportional to the changes."""
 

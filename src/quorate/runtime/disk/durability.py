@@ -24,6 +24,7 @@ from quorate.persistence.log_file import Owner
 from quorate.persistence.memory import MemoryJournal
 from quorate.persistence.state import Loaded, StateLog
 from quorate.persistence.votes import VOTES_FILE, FileJournal
+from quorate.runtime.disk.changed_leaves import LeafSizes
 from quorate.runtime.disk.changed_settings import refuse_unsafe_changes, stored_in
 from quorate.runtime.disk.compiled_writer import CompiledDiskWriter
 from quorate.runtime.disk.disk_writer import DiskWriter, PythonDiskWriter, States
@@ -45,6 +46,7 @@ from quorate.runtime.open_links import Roster
 from quorate.services.loading import load_service, resume_service
 from quorate.services.store import tree_of
 from quorate.store import lmdb_engine
+from quorate.store.engine import MemoryEngine
 
 STORAGE_FOLDER: Final = "storage"
 DAMAGED_FILE: Final = "votes.damaged"
@@ -68,6 +70,8 @@ class Found(NamedTuple):
     """The disk writer, or None without persistence."""
     conditions: Conditions | None = None
     """The settings and code recorded with the storage, or None without storage."""
+    live_bytes: Callable[[], int] | None = None
+    """Returns the stored size of the state. None if the state is not held in memory."""
 
     def driver(self, roster: Roster, trace: Callable[[Trace], None]) -> Driver:
         """Create the driver that performs the core's effects."""
@@ -140,8 +144,10 @@ def _in_memory(folder: ReplicaFolder, service: Service, was_there: bool) -> Foun
     _put_aside(storage_of(folder))
     lost = "it was started before in this incarnation and its votes were in memory" if was_there else None
     lost = NOT_RESTORED if folder.configuration.restored else lost
+    engine = None if (tree := tree_of(service)) is None else tree.nodes.engine
+    live_bytes = (lambda: engine.stored_bytes) if isinstance(engine, MemoryEngine) else LeafSizes(service).live_bytes
     handed = take_over(service)
-    return Found(service, handed or [], lost if handed is None else None, None, None)
+    return Found(service, handed or [], lost if handed is None else None, None, None, None, live_bytes)
 
 
 def _why_not_this_newcomer(folder: ReplicaFolder, records: Sequence[Record]) -> str | None:
@@ -158,7 +164,7 @@ def go_on_with(found: Found, folder: ReplicaFolder, has_lost_votes: bool) -> Fou
     """Carry the service and open storage over to the next configuration, in time independent of the state's size."""
     lost = (found.votes_lost or _NOT_THIS_NEWCOMER) if has_lost_votes else None
     conditions = None if found.keeper is None else record_configuration(folder, storage_of(folder), owner_of(folder))
-    return Found(found.service, [], lost, None, found.keeper, conditions)
+    return Found(found.service, [], lost, None, found.keeper, conditions, found.live_bytes)
 
 
 def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Found:
@@ -178,7 +184,7 @@ def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Fo
     damage = loaded.damage if lost is None else None
     if stable:
         damage = _begin_with(kept, stable, loaded, keeper)
-    return Found(kept, records, lost, damage, keeper, found.conditions)
+    return Found(kept, records, lost, damage, keeper, found.conditions, states.live_bytes)
 
 
 def _begin_with(kept: DurableService, stable: int, loaded: Loaded, keeper: DiskWriter) -> str | None:

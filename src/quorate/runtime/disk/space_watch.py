@@ -3,22 +3,28 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import shutil
 import time
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from queue import SimpleQueue
 from threading import Thread
 from typing import Final
 
+from quorate.contract.headroom import NO_LIMIT
 from quorate.contract.hooks import hooks_of
 from quorate.core.replica import Replica
 from quorate.core.reserve import RESERVE_MAX, Space, promised_bytes, reserve_of
 from quorate.folders.folder import ReplicaFolder
+from quorate.host.memory import Usage, memory_usage
+from quorate.messages.report import Memory
 from quorate.persistence.history import HistoryLog
-from quorate.runtime.disk.disk_writer import DiskWriter
 from quorate.runtime.disk.durability import Found, storage_of
+from quorate.runtime.lifetime import MARKER_FILE
+from quorate.runtime.memory import estimate_state
 from quorate.runtime.node import Node
 from quorate.services.store import tree_of
 
@@ -27,8 +33,16 @@ SHORT_INTERVAL_SECONDS: Final = 0.1
 _SCARCE_BYTES: Final = 1 << 30
 """Free space below which the disk is polled more often, as a fast writer could fill it within `INTERVAL_SECONDS`."""
 _CONNECT_SECONDS: Final = 1.0
-_WITHOUT_DISK: Final = Space(RESERVE_MAX, RESERVE_MAX)
-"""A dummy measurement that withdraws a now diskless replica's earlier report."""
+_WITHOUT_DISK: Final = Space(NO_LIMIT, RESERVE_MAX)
+_PROGRAM_BYTES: Final = 64 << 20
+_STATE_COPIES: Final = 2
+"""Memory for each byte of the state: checkpoints keep overwritten values, and a state transfer holds the new ones."""
+
+
+def _neighbours(folder: ReplicaFolder) -> set[Path]:
+    """Where the other replicas are if all share a disk and a machine, as with `quorate up`."""
+    names = map(folder.configuration.name_of, range(folder.configuration.replica_count))
+    return {folder.path.parent / name for name in names if name != folder.path.name}
 
 
 def measure(folder: ReplicaFolder, spare_bytes: int) -> Space | None:
@@ -38,10 +52,10 @@ def measure(folder: ReplicaFolder, spare_bytes: int) -> Space | None:
         usage, device = shutil.disk_usage(place), place.stat().st_dev
     except OSError:
         return None
-    copies = 1  # `quorate up` puts all replicas on one disk
-    for name in {configuration.name_of(one) for one in range(configuration.replica_count)} - {folder.path.name}:
+    copies = 1
+    for neighbour in _neighbours(folder):
         with suppress(OSError):
-            copies += (folder.path.parent / name / place.relative_to(folder.path)).stat().st_dev == device
+            copies += (neighbour / place.relative_to(folder.path)).stat().st_dev == device
     reserve = reserve_of(usage.total // copies, configuration.settings)
     return Space(usage.free // copies + spare_bytes - reserve, reserve) if usage.total else None
 
@@ -58,7 +72,7 @@ def measure_with_history(folder: ReplicaFolder, spare_bytes: int, history: Histo
 
 
 class SpaceWatch:
-    """Watches the disk of one replica in one configuration."""
+    """Watches the disk and the memory of one replica in one configuration."""
 
     def __init__(self, folder: ReplicaFolder, found: Found, replica: Replica, history: HistoryLog) -> None:
         self._history = history
@@ -67,27 +81,33 @@ class SpaceWatch:
         self._hooks = hooks_of(found.service)
         self._replica = replica
         self._unconnected_at = 0.0
-        self._jobs: SimpleQueue[tuple[int, Future[Space | None]] | None] = SimpleQueue()
+        self._jobs: SimpleQueue[tuple[int | None, Future[Space | None]] | None] = SimpleQueue()
+        self._usage = Usage(NO_LIMIT, 0)
         self.space: Space | None = None
         """The latest measurement. Any thread may read it."""
 
     async def run(self, node: Node) -> None:
         """Measure until cancelled."""
-        while self._found.keeper is None:
-            self._report(node, _WITHOUT_DISK)
-            await asyncio.sleep(INTERVAL_SECONDS)
         Thread(target=self._work, name="space-watch", daemon=True).start()
         try:
-            await self._watch(node, self._found.keeper)
+            await self._watch(node)
         finally:
             self._jobs.put(None)
 
-    async def _watch(self, node: Node, keeper: DiskWriter) -> None:
-        tree = tree_of(self._found.service)
+    def memory(self) -> Memory | None:
+        """The latest measurement of memory."""
+        if (space := self.space) is None:
+            return None
+        room = None if space.memory_room == NO_LIMIT else self._replica.usable_room(space, space.memory_room)
+        return Memory(*self._usage, room)
+
+    async def _watch(self, node: Node) -> None:
+        tree, keeper = tree_of(self._found.service), self._found.keeper
         while True:
             grown = self._replica.grown_on_disk()
-            space = await self._measure(keeper.spare_bytes)
+            space = await self._measure(None if keeper is None else keeper.spare_bytes)
             if space is not None:
+                space = self._with_memory(space)
                 if not self._is_connecting(node):
                     space = space._replace(promised=promised_bytes(self._hooks), grown=grown)
                 self.space = space
@@ -95,13 +115,25 @@ class SpaceWatch:
             is_scarce = space is not None and space.room - self._history.size < _SCARCE_BYTES
             if is_scarce and tree is not None:
                 tree.collect_garbage()  # the scrubber does that too, but may be turned off
+            is_scarce |= space is not None and space.memory_room < space.reserve
             await asyncio.sleep(SHORT_INTERVAL_SECONDS if is_scarce else INTERVAL_SECONDS)
+
+    def _with_memory(self, space: Space) -> Space:
+        """Add the room in memory. Its reserve takes the requests of a window, which it also limits."""
+        limit, count_rows = self._usage.limit, self._hooks.stored_row_count or int
+        reserve = reserve_of(limit, self._folder.configuration.settings)
+        space = space._replace(reserve=min(space.reserve, reserve))
+        if self._found.live_bytes is None:
+            return space
+        state = estimate_state(self._found.live_bytes(), count_rows())
+        program = min(_PROGRAM_BYTES, limit // 8)
+        return space._replace(memory_room=(limit - program - reserve) // _STATE_COPIES - state)
 
     def _report(self, node: Node, space: Space) -> None:
         if self._replica.must_note_space(space):
             node.with_next_time("space", partial(self._replica.note_space, space))
 
-    async def _measure(self, spare_bytes: int) -> Space | None:
+    async def _measure(self, spare_bytes: int | None) -> Space | None:
         result: Future[Space | None] = Future()
         self._jobs.put((spare_bytes, result))
         return await asyncio.wrap_future(result)
@@ -110,7 +142,10 @@ class SpaceWatch:
         """Run measurements in a daemon thread, so that a hung disk blocks neither the event loop nor exit."""
         for spare_bytes, result in iter(self._jobs.get, None):
             if result.set_running_or_notify_cancel():
-                result.set_result(measure_with_history(self._folder, spare_bytes, self._history))
+                folder, history = self._folder, self._history
+                self._usage = memory_usage(1 + sum(os.path.exists(one / MARKER_FILE) for one in _neighbours(folder)))
+                space = _WITHOUT_DISK if spare_bytes is None else measure_with_history(folder, spare_bytes, history)
+                result.set_result(space)
 
     def _is_connecting(self, node: Node) -> bool:
         """Whether a new cluster's replicas are still connecting. Disk reports wait meanwhile: executing one would make

@@ -25,7 +25,7 @@ from quorate.folders.folder import ReplicaFolder
 from quorate.messages.batch_report import BatchReport, asks_for_batch, nonce_for_batch
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.messages.reasons import Code, Reason
-from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Refused, Report
+from quorate.messages.report import CONNECTED, STRANGERS, ClientWork, Heard, Memory, Refused, Report
 from quorate.native.replica import CompiledReplica
 from quorate.net.handshake import OUTDATED, Refusal
 from quorate.net.links import Dialer
@@ -99,6 +99,7 @@ class Inspector:
         self.damaged_files: Callable[[], list[str]] = list
         self.lacking_versions: Callable[[], set[str]] = set
         self.duplicates: Callable[[], list[int]] = list
+        self.memory: Callable[[], Memory | None] = lambda: None
         self._settings = settings_of(parts.folder.configuration)
 
     def watch(self, connections: Mapping[str, int], dialers: Mapping[int, Dialer]) -> None:
@@ -168,6 +169,7 @@ class Inspector:
             uptime_seconds=(clock.now() - self._started) / 1_000_000,
             links={str(other): self._link_state(other) for other in others},
             duplicates=self.duplicates(),
+            memory=self.memory(),
             configuration_read_only=not may_save_configuration(folder.path),
             damaged_files=self.damaged_files()[:_NAMES_MAX],
             dropped_frames=driver.dropped_frames,

@@ -206,7 +206,7 @@ class HealthChecker:
             fields = {"checkpoint": report.forgotten_checkpoint}
             yield Condition("old-copy", logging.ERROR, fields | {"remedy": "`quorate status` says what to do"})
         if report.disk_alarm:
-            yield Condition("disk-alarm", logging.ERROR, {"remedy": "delete data, or enlarge the disks"})
+            yield Condition("disk-alarm", logging.ERROR, {"remedy": "delete data, or enlarge the disks or the memory"})
         if self.recent_view_changes >= RESTLESS:
             fields = {"in_the_last_minute": self.recent_view_changes}
             yield Condition("views-keep-changing", logging.WARNING, fields)

@@ -1,0 +1,42 @@
+"""The size of this process, and the fixed limit of its memory."""
+
+from __future__ import annotations
+
+import os
+import resource
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path, PurePath
+from typing import Final, NamedTuple
+
+from quorate.host.system import process_bytes
+
+_RLIMITS: Final = {resource.RLIMIT_DATA: "VmData", resource.RLIMIT_AS: "VmSize"}
+_LIMIT_FILES: Final = {"": "memory.max", "memory": "memory.limit_in_bytes"}
+"""The file with a cgroup's limit, by controller. Version 2 names none."""
+
+
+class Usage(NamedTuple):
+    """A limit of memory, and the bytes that count against it."""
+
+    limit: int
+    size: int
+
+
+def memory_usage(sharers: int = 1) -> Usage:
+    """Return the lowest limit: an rlimit, or one of *sharers* equal parts of the cgroup's or the machine's memory."""
+    shared = min([os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"), *cgroup_limits(Path("/"))]) // sharers
+    own = [(resource.getrlimit(kind)[0], field) for kind, field in _RLIMITS.items()]
+    limit, field = min(one for one in (*own, (shared, "RssAnon")) if one[0] != resource.RLIM_INFINITY)
+    return Usage(limit, process_bytes(field))
+
+
+def cgroup_limits(root: Path) -> Iterator[int]:
+    """Yield the memory limits of this process's cgroup and its ancestors. A container sees only some of them."""
+    with suppress(OSError):
+        for line in (root / "proc/self/cgroup").read_text(errors="replace").splitlines():
+            _, controller, path = line.split(":", 2)
+            group = PurePath(path.lstrip("/"))
+            for folder in (group, *group.parents) if controller in _LIMIT_FILES else ():
+                with suppress(OSError, ValueError):  # "max" is no limit
+                    yield int((root / "sys/fs/cgroup" / controller / folder / _LIMIT_FILES[controller]).read_text())
