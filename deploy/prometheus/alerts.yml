@@ -1,5 +1,6 @@
 # Alerts for Quorate; docs/operations/monitoring.md says what to do about each.
-# `critical` means that clients get no answers, or cannot write. A client can raise an alert only by filling disks or memory.
+# `critical` means that clients get no answers, or cannot write. A client can raise an alert only by filling disks or memory,
+# or with calls that do not finish.
 groups:
   - name: quorate
     rules:
@@ -46,9 +47,25 @@ groups:
 
       # QuorateDown and QuorateViewsChange both miss a process that crashes and comes back quickly.
       - alert: QuorateRestarts
-        expr: changes(process_start_time_seconds{job=~"quorate.*"}[15m]) > 2
+        expr: changes(process_start_time_seconds{job=~"quorate.*"}[15m]) > 2 or on (instance) quorate_recent_crashes > 2
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} restarts again and again"}
+
+      # More than f replicas have to say so, here and in the next two.
+      - alert: QuorateCallsDropped
+        expr: count by (cluster_id) (quorate_dropped_calls > 0) * 3 > max by (cluster_id) (quorate_replicas) - 1
+        labels: {severity: warning}
+        annotations: {summary: "Calls did not finish, and were dropped"}
+
+      - alert: QuorateSuspended
+        expr: count by (cluster_id) (quorate_suspensions > 0) * 3 > max by (cluster_id) (quorate_replicas) - 1
+        labels: {severity: warning}
+        annotations: {summary: "A key's calls or a method's timers are suspended"}
+
+      - alert: QuorateAccessTableFull
+        expr: count by (cluster_id) (quorate_access_table_percent >= 80) * 3 > max by (cluster_id) (quorate_replicas) - 1
+        labels: {severity: warning}
+        annotations: {summary: "The table of clients is nearly full"}
 
       - alert: QuorateReplicaNotWorking
         expr: quorate_working == 0

@@ -240,12 +240,46 @@ tests:
       - {series: 'process_start_time_seconds{job="quorate",instance="a:9710"}', values: 1x3 2x3 3x8}
       - {series: 'process_start_time_seconds{job="quorate",instance="b:9710"}', values: 1x3 2x3 3x3 4x4}
       - {series: 'process_start_time_seconds{job="other",instance="c:9100"}', values: 1+1x16}
+      - {series: 'quorate_recent_crashes{job="quorate",instance="b:9710"}', values: 3x16}
+      - {series: 'quorate_recent_crashes{job="quorate",instance="d:9710"}', values: 3x16}  # all between two scrapes
     alert_rule_test:
       - eval_time: 14m
         alertname: QuorateRestarts
         exp_alerts:
+          - exp_labels: {severity: "warning", job: "quorate", instance: "d:9710"}
+            exp_annotations: {summary: "d:9710 restarts again and again"}
           - exp_labels: {severity: "warning", job: "quorate", instance: "b:9710"}
             exp_annotations: {summary: "b:9710 restarts again and again"}
+
+  - name: one replica claims trouble with clients, and later a second one
+    interval: 1m
+    input_series:
+      - {series: 'quorate_replicas{cluster_id="a",replica="0"}', values: 4x10}
+      - {series: 'quorate_dropped_calls{cluster_id="a",replica="0"}', values: 1x10}
+      - {series: 'quorate_dropped_calls{cluster_id="a",replica="1"}', values: 0x5 1x4}
+      - {series: 'quorate_suspensions{cluster_id="a",replica="0"}', values: 1x10}
+      - {series: 'quorate_suspensions{cluster_id="a",replica="1"}', values: 0x5 1x4}
+      - {series: 'quorate_access_table_percent{cluster_id="a",replica="0"}', values: 80x10}
+      - {series: 'quorate_access_table_percent{cluster_id="a",replica="1"}', values: 0x5 80x4}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateCallsDropped}
+      - eval_time: 8m
+        alertname: QuorateCallsDropped
+        exp_alerts:
+          - exp_labels: {severity: "warning", cluster_id: "a"}
+            exp_annotations: {summary: "Calls did not finish, and were dropped"}
+      - {eval_time: 4m, alertname: QuorateSuspended}
+      - eval_time: 8m
+        alertname: QuorateSuspended
+        exp_alerts:
+          - exp_labels: {severity: "warning", cluster_id: "a"}
+            exp_annotations: {summary: "A key's calls or a method's timers are suspended"}
+      - {eval_time: 4m, alertname: QuorateAccessTableFull}
+      - eval_time: 8m
+        alertname: QuorateAccessTableFull
+        exp_alerts:
+          - exp_labels: {severity: "warning", cluster_id: "a"}
+            exp_annotations: {summary: "The table of clients is nearly full"}
 
   - name: states differ, and a certificate ends
     interval: 1m

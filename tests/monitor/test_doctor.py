@@ -99,6 +99,23 @@ def test_the_replica_and_its_fault_are_named(
     assert words in found[questions[-1]]
 
 
+@pytest.mark.parametrize(
+    ("told", "code", "text"),
+    [
+        ({"dropped_calls": {"web": 1}}, 3, "calls of client web were dropped"),
+        ({"suspended_calls": ["client web is suspended from Shop.sell"]}, 3, "client web is suspended"),
+        ({"suspended_timers": ["Shop.ring"]}, 1, "the timers of `Shop.ring` are suspended"),
+        ({"access_percent": 80}, 0, "the table of clients is 80 % full"),
+    ],
+)
+def test_trouble_with_clients_is_believed_of_f_plus_1(cluster_folder: ClusterFolder, told, code, text) -> None:
+    answers = answers_of(4)
+    for replica, expected in enumerate([(0, False, False), (code, True, True)]):
+        answers[replica] |= told
+        checks, report = examine(evidence_of(cluster_folder, answers)), health_of(cluster_folder.configuration, answers)
+        assert (exit_code(checks), text in str(checks), text in str(report.problems + report.notes)) == expected
+
+
 def test_a_file_that_is_not_written_again_yet_blocks_restarts(cluster_folder: ClusterFolder) -> None:
     health = health_of(cluster_folder.configuration, [one | {"damaged_files": ["store.mdb"]} for one in answers_of(4)])
     assert (health.healthy, len(health.restart_blockers)) == (False, 4)

@@ -6,6 +6,7 @@ import pytest
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import Settings
+from quorate.core import administration
 from quorate.core.access import AccessTable
 from quorate.core.approvals import PERMITS_MAX
 from quorate.core.effects import CloseLinks, Effect, SendReply
@@ -469,6 +470,18 @@ def test_the_table_is_bounded_and_listed_in_pieces() -> None:
     assert len(rows) == CLIENTS_MAX
     assert rows[0].revoked_at == 7
     assert rows == sorted(rows, key=lambda row: row.grant.public_key)
+
+
+@pytest.mark.parametrize(("state_format", "ordinary"), [(6, Accepted), (7, Refused)])
+def test_the_last_rows_are_kept_for_administrators(state_format, ordinary) -> None:
+    owner, known = Grant(b"o" * 32, "owner", is_administrator=True), Grant(b"k" * 32, "known")
+    others = (Grant(b"%032d" % number, f"c{number}") for number in range(CLIENTS_MAX - 100))
+    tables = Group(4).core(0).tables
+    tables.access.restore(AccessTable([owner, known, *others]).encode())
+    tables.state_format = state_format
+    grants = [Grant(b"n" * 32, "new"), known, Grant(b"a" * 32, "second", is_administrator=True)]
+    results = [administration.administer(tables, owner.public_key, encode_access(AddClient(one)), 1) for one in grants]
+    assert list(map(type, results)) == [ordinary, Accepted, Accepted]
 
 
 def test_a_mark_tells_its_sequence_number_and_changes_nothing() -> None:

@@ -24,6 +24,12 @@ except OSError as error:
 """
 
 
+def test_no_descriptor_survives_exec(tmp_path):
+    with closing(LmdbEngine(tmp_path)):
+        listed = subprocess.run(["ls", "-l", "/proc/self/fd"], close_fds=False, capture_output=True, check=True)
+    assert b"store.mdb" not in listed.stdout
+
+
 def test_the_map_grows_while_another_thread_reads(tmp_path, monkeypatch):
     monkeypatch.setattr(lmdb_engine, "_MAP_STEP_MIN", 1 << 17)
     with closing(LmdbEngine(tmp_path)) as engine, ThreadPoolExecutor(1) as writer:

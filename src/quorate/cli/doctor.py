@@ -41,7 +41,7 @@ from quorate.messages.access import AccessRow
 from quorate.messages.report import CONNECTED
 from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.bundle import events_in
-from quorate.monitor.diagnosis import DAY
+from quorate.monitor.diagnosis import DAY, crash_loops
 from quorate.monitor.divergence import Divergence, compare_answers, name_calls
 from quorate.monitor.doctor import Check, Evidence, Finding, Trial, examine
 from quorate.monitor.folders import look_into, stuck_calls
@@ -49,6 +49,7 @@ from quorate.monitor.health import Health, assess
 from quorate.monitor.survey import survey
 from quorate.monitor.suspects import Gathered, gather
 from quorate.runtime.health.monitors import LEFT_OUT, without_data
+from quorate.runtime.runs import read_crashes, recent
 from quorate.text.wording import printable
 
 _VERDICTS: Final = {0: "Nothing to do.", ExitCode.FAILED: "Act now.", ExitCode.ACT_SOON: "Act soon."}
@@ -125,7 +126,8 @@ def _gather(directory: Path, backup: Path | None, timeout: float) -> Evidence:
     configuration, answers, diverged, proofs = asyncio.run(_ask(directory, timeout))
     ordering, clients = asyncio.run(_try_if_possible(directory, assess(configuration, answers), may_audit, timeout))
     folders = {
-        replica_id: look_into(folder, configuration, ask_passphrase)
+        replica_id: [Finding("now", text) for text in crash_loops({replica_id: recent(read_crashes(folder))})]
+        + look_into(folder, configuration, ask_passphrase)
         for replica_id, answer in enumerate(answers)
         if isinstance(answer, NoAnswer) and (folder := directory / configuration.name_of(replica_id)).is_dir()
     }

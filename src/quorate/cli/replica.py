@@ -40,6 +40,7 @@ from quorate.runtime.crashes import (
 )
 from quorate.runtime.lifetime import accept_stop_signals, reexec, use_common_hash_seed
 from quorate.runtime.method_output import capture_method_output
+from quorate.runtime.runs import was_out_of_memory
 from quorate.runtime.telemetry import LogFormat, configure_logging
 from quorate.text.address import Address
 from quorate.text.wording import printable
@@ -117,17 +118,8 @@ def _run(folder: Path, metrics: Address | None, relay_output: bool) -> None:
     capture_method_output(loaded, is_relayed=relay_output)
     log_if_native_is_missing()
     if native.is_used:
-        crash = take_crash(loaded.path)
-        if crash is not None and is_bus_error(crash):
-            remedy = "check the disk; if it happens again, run `quorate recover FOLDER --clean`"
-            fields = {"replica": loaded.replica_id, "crash": crash, "remedy": remedy}
-            logging.getLogger("quorate").error("mapped-file-failed", extra={"fields": fields})
-        elif crash is not None and was_in_method(loaded.path):
-            remedy = f"correct the method; the traceback is in {loaded.path / REPORTED_FILE}"
-            fields = {"replica": loaded.replica_id, "crash": crash, "remedy": remedy}
-            logging.getLogger("quorate").error("method-crashed", extra={"fields": fields})
-        elif crash is not None:
-            _leave_compiled_parts(loaded.replica_id, crash)
+        if (crash := take_crash(loaded.path)) is not None:
+            _handle_crash(loaded, crash)
         watch_for_crashes(loaded.path)
     fittings = _Watched()
     keep_informed(fittings.pulse, _describe)
@@ -141,6 +133,10 @@ def _run(folder: Path, metrics: Address | None, relay_output: bool) -> None:
     except BaseException as error:  # a defect of any part ends here
         if not (isinstance(error, Exception) or is_panic(error)):
             raise
+        # Python alone needs even more memory. But without a disk, only `exec` saves the state.
+        if isinstance(error, MemoryError) and loaded.configuration.settings.durability != "memory":
+            _log_lack_of_memory(loaded.replica_id, "MemoryError")
+            sys.exit(ExitCode.DEFECT)
         if native.is_used:
             crash = first_failure(error)
             fittings.hand_over()
@@ -148,6 +144,22 @@ def _run(folder: Path, metrics: Address | None, relay_output: bool) -> None:
         fields = {"replica": loaded.replica_id, "error": f"{type(error).__name__}: {error}"}
         logging.getLogger("quorate").critical("replica-stopped-by-defect", exc_info=error, extra={"fields": fields})
         sys.exit(ExitCode.DEFECT)
+
+
+def _handle_crash(loaded: ReplicaFolder, crash: str) -> None:
+    """Log why the last process crashed. If the native extension may be the cause, continue without it."""
+    if is_bus_error(crash):
+        remedy = "check the disk; if it happens again, run `quorate recover FOLDER --clean`"
+        fields = {"replica": loaded.replica_id, "crash": crash, "remedy": remedy}
+        logging.getLogger("quorate").error("mapped-file-failed", extra={"fields": fields})
+    elif was_in_method(loaded.path):
+        remedy = f"correct the method; the traceback is in {loaded.path / REPORTED_FILE}"
+        fields = {"replica": loaded.replica_id, "crash": crash, "remedy": remedy}
+        logging.getLogger("quorate").error("method-crashed", extra={"fields": fields})
+    elif was_out_of_memory(loaded.path):
+        _log_lack_of_memory(loaded.replica_id, crash)
+    else:
+        _leave_compiled_parts(loaded.replica_id, crash)
 
 
 def _describe(report: Report) -> str:
@@ -188,6 +200,11 @@ class _Watched(Fittings):
         """Pass an in-memory replica's votes and state to the next process."""
         if self._assembly is not None:
             self._assembly.hand_over()
+
+
+def _log_lack_of_memory(replica_id: int, crash: str) -> None:
+    fields = {"replica": replica_id, "crash": crash, "remedy": "add memory"}
+    logging.getLogger("quorate").error("out-of-memory", extra={"fields": fields})
 
 
 def _leave_compiled_parts(replica_id: int, crash: str, error: BaseException | None = None) -> NoReturn:

@@ -32,12 +32,13 @@ from quorate.lab.attack.members import is_laboratory
 from quorate.messages.reasons import Code
 from quorate.messages.report import JOINING, LOST_VOTES, RECOVERING, STRANGERS, Progress, Refused
 from quorate.monitor.answers import Answer, NoAnswer, Replica
-from quorate.monitor.diagnosis import EXPIRY_DAYS, RENEW
+from quorate.monitor.diagnosis import EXPIRY_DAYS, RENEW, crash_loops
 from quorate.monitor.divergence import Divergence, compare_answers, name_calls
 from quorate.monitor.health import Health, describe_report, suggest_disaster_recovery, why_not_in_view
 from quorate.monitor.processes import holder_of
 from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
+from quorate.runtime.runs import read_crashes, recent
 from quorate.text.wording import counted, printable
 
 _COLUMNS: Final = {
@@ -90,8 +91,10 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     configuration, answers, diverged = asyncio.run(_ask(directory, timeout))
     standing = ClusterStatus(configuration, answers)
     report, notes = standing.report, standing.report.notes
-    if calls := [*(one.with_remedy(directory) for one in diverged), *_stuck_calls(directory, standing)]:
-        report = report._replace(healthy=False, problems=[*calls, *report.problems])
+    down = {one.id: recent(read_crashes(directory / one.name)) for one in report.replicas if not one.reachable}
+    calls = [*(one.with_remedy(directory) for one in diverged), *_stuck_calls(directory, standing)]
+    if causes := [*calls, *crash_loops(down)]:
+        report = report._replace(healthy=False, problems=[*causes, *report.problems])
     notes += [f"under way: {line}" for line in standing.coming + standing.newcomer_progress]
     notes += standing.newcomer_obstacles
     notes += [

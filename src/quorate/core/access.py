@@ -104,9 +104,9 @@ class AccessTable:
         """Return the sequence number at which a client was revoked, or 0 if it is active."""
         return self._rows[client].revoked_at
 
-    def is_half_full(self) -> bool:
-        """Whether the table has reached half its row or byte limit."""
-        return 2 * len(self._rows) >= CLIENTS_MAX or 2 * len(self._encoded) >= ACCESS_BYTES_MAX
+    def percent_used(self) -> int:
+        """How much of its row or byte limit the table has reached, rounded down."""
+        return max(100 * len(self._rows) // CLIENTS_MAX, 100 * len(self._encoded) // ACCESS_BYTES_MAX)
 
     def execute(self, operation: bytes, sequence_number: int) -> AccessResult:
         """ACCESS-1: apply an administrator's operation. Applying it again changes nothing."""

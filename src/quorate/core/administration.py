@@ -48,6 +48,9 @@ from quorate.messages.access import (
 from quorate.messages.approvals import DIGITS, subject_of_membership
 
 _KEYS_LOGGED: Final = 8
+_UNAPPROVED_PERCENT: Final = 50
+_ORDINARY_PERCENT: Final = 95
+"""The share of the access table beyond which only administrators are added. Its rows are permanent."""
 _FIRST_FORMATS: Final[dict[type, int]] = {
     ResetTime: features.TIME_RESET,
     RevokeOwner: features.REVOKE_OWNER,
@@ -162,7 +165,7 @@ def decides_alone(tables: Tables, client: bytes, operation: AccessOperation) -> 
     access, sender = tables.access, tables.access.grant(client)
     own = "" if sender is None else sender.owner
     match operation:
-        case AddClient(grant) if not grant.is_administrator and not access.is_half_full():
+        case AddClient(grant) if not grant.is_administrator and access.percent_used() < _UNAPPROVED_PERCENT:
             if tables.is_multi_party:
                 return bool(own) and grant.owner == own and not access.has_used_share(own)
             return grant.owner in ("", own)
@@ -235,6 +238,10 @@ def _add_client(tables: Tables, grant: Grant, sequence_number: int, *, is_ordina
         return Refused("an auditor is read-only, has no prefixes, and is no administrator")
     if tables.is_multi_party and grant.is_administrator and not grant.owner:
         return Refused("with multi_party an administrator needs an organisation: name it with --owner")
+    is_ordinary_row = not (grant.is_administrator or tables.access.knows(grant.public_key))
+    is_reserved = tables.access.percent_used() >= _ORDINARY_PERCENT
+    if is_ordinary_row and is_reserved and tables.state_format >= features.ROWS_FOR_ADMINISTRATORS:
+        return Refused("the table is full, but for new administrators: let programs share a key that it has")
     if overrides_clients(tables) and (grant.is_administrator or (tables.is_multi_party and not is_ordinary)):
         return tables.access.add_despite_conflicts(grant, sequence_number)
     return tables.access.execute(encode_access(AddClient(grant)), sequence_number)

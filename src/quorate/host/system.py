@@ -263,6 +263,15 @@ def xattr_names(directory: int, name: bytes) -> list[str]:
     return []
 
 
+def close_on_exec(path: Path) -> None:
+    """Keep the descriptors that a library has opened for *path* from surviving `exec`."""
+    wanted = path.stat()
+    for descriptor in map(int, os.listdir("/proc/self/fd") if os.path.isdir("/proc/self/fd") else ()):
+        with suppress(OSError):
+            if os.path.samestat(os.fstat(descriptor), wanted):
+                os.set_inheritable(descriptor, False)
+
+
 def process_bytes(field: str) -> int:
     """Return one of this process's sizes in Linux, such as VmData, or 0 if it is not known."""
     return int(_status(Path("/proc/self")).get(field, "0").split()[0]) * 1024

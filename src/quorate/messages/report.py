@@ -131,6 +131,14 @@ class Memory(Struct, frozen=True):
     """By how much the state may still grow. None if it is on disk."""
 
 
+class Crashes(Struct, frozen=True):
+    """How often a replica has recently started after a crash."""
+
+    count: Natural
+    size_bytes: Natural
+    """The last known size of the last process that crashed."""
+
+
 class Report(Struct, frozen=True, kw_only=True):
     """A replica's status report. Every field has a default, as other releases may send fewer or more."""
 
@@ -216,6 +224,11 @@ class Report(Struct, frozen=True, kw_only=True):
     """Some of the methods whose timers wait for another version of the classes."""
     suspended_calls: list[str] = []
     """Some of the methods that are suspended for a key, each with the key's name and the end."""
+    dropped_calls: dict[str, Natural] | None = None
+    """How many calls of some clients were dropped, as long as that counts against them."""
+    access_percent: Natural | None = None
+    """How full the access table is."""
+    crashes: Crashes | None = None
     approvals_needed: int | None = None
     approved_version: str | None = None
     disk: Disk | None = None

@@ -19,7 +19,7 @@ _IN_STATUS: Final = (
     *("certificate_days", "certificate_refused", "peers", "disk", "disk_alarm", "lag", "lag_seconds", "role"),
     *("busiest_clients", "throttled_messages", "damaged_files", "is_catching_up", "backlog_bytes"),
     *("duplicates", "forgotten_checkpoint", "lacking_versions", "libraries"),
-    "memory",
+    *("memory", "crashes", "dropped_calls", "access_percent"),
 )
 """The part of an answer that `quorate status --json` shows."""
 

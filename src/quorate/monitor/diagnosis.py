@@ -16,7 +16,7 @@ from quorate.config import SETTING_CLASSES
 from quorate.core.agreed_time import AHEAD_MAX
 from quorate.core.quorum import Quorums
 from quorate.host.manual import MANUAL
-from quorate.messages.report import NORMAL
+from quorate.messages.report import NORMAL, Crashes
 from quorate.monitor.answers import Replica
 from quorate.runtime.health.agreement import describe_cause, describe_disagreement, find_disagreement, name_replicas
 
@@ -24,6 +24,8 @@ PATIENCE_SECONDS: Final = 1.0
 """Time without progress before a stall is reported, in addition to two view-change timeouts."""
 CHANGES_MAX: Final = 5
 """Maximum view changes per minute that a few crashes could explain."""
+CRASHES_MAX: Final = 2
+ACCESS_PERCENT_MAX: Final = 80
 CLOCKS_APART: Final = 1_000_000
 AHEAD: Final = 2_000_000
 """Tolerated clock skew in microseconds, between replicas and against the agreed time."""
@@ -62,8 +64,7 @@ def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
     for apart, text in clocks(replicas):
         (problems if apart > 1000 * terms.clock_skew_ms else notes).append(text)
     problems += suspended_timers(replicas, terms.quorums)
-    for text in confirmed([replica.suspended_calls for replica in replicas], terms.quorums):
-        notes.append(f"{text}, as its calls did not finish: correct them, or run `quorate client resume DIR`")
+    notes += [*bad_calls(replicas, terms.quorums), *full_access_table(replicas, terms.quorums)]
     notes += [text for _, text in agreed_time(replicas, terms.quorums)]
     notes += [*certificates(replicas), *_versions(replicas, terms.quorums), *full_clients(replicas, terms.quorums)]
     notes += differing_libraries(replicas)
@@ -232,6 +233,35 @@ def suspended_timers(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[
             f"the timers of `{name}` are suspended, as one was dropped or skipped: "
             "correct the code, and run `quorate upgrade DIR MODULE`"
         )
+
+
+def bad_calls(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
+    """Yield a note for each suspension, and for each client with dropped calls, that f + 1 replicas report."""
+    for text in confirmed([replica.suspended_calls for replica in replicas], quorums):
+        yield f"{text}, as its calls did not finish: correct them, or run `quorate client resume DIR`"
+    for name in confirmed([list(replica.dropped_calls or ()) for replica in replicas], quorums):
+        yield (
+            f"calls of client {name} were dropped or held back, as they did not finish: see the replicas' logs, "
+            "correct them, and run `quorate client resume DIR`"
+        )
+
+
+def full_access_table(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
+    """Yield a note if f + 1 replicas report that the access table is nearly full."""
+    percent = sorted((replica.access_percent or 0 for replica in replicas), reverse=True)[quorums.weak - 1]
+    if percent >= ACCESS_PERCENT_MAX:
+        yield f"the table of clients is {percent} % full, and revoking frees nothing: let new programs share keys"
+
+
+def crash_loops(told: Mapping[int, Crashes | None]) -> Iterator[str]:
+    """Yield a problem for each replica, by id, that keeps crashing."""
+    for replica, crashes in told.items():
+        if crashes is not None and crashes.count > CRASHES_MAX:
+            yield (
+                f"replica {replica} has started {crashes.count} times after a crash within 15 minutes, the last time "
+                f"at a size of {crashes.size_bytes >> 20:,} MB: if that is near its limit, add memory; otherwise "
+                "read its log and the kernel's. An orderly restart clears this"
+            )
 
 
 def certificates(replicas: Sequence[Replica]) -> Iterator[str]:

@@ -128,7 +128,7 @@ def _all(urgency: Urgency, texts: Iterable[str]) -> list[Finding]:
 
 
 def _replicas(case: _Case) -> Trial:
-    findings = []
+    findings = _all("now", diagnosis.crash_loops({replica.id: replica.crashes for replica in case.replicas}))
     for replica in case.replicas:
         if (why := _why_out(replica, case.report)) is not None:
             findings += [
@@ -175,7 +175,9 @@ def _margin(case: _Case) -> Trial:
 def _progress(case: _Case) -> Trial:
     problems = [*diagnosis.stalled(case.replicas, case.terms), *diagnosis.restless(case.replicas, case.quorums)]
     problems += [*case.evidence.stuck_calls, *diagnosis.refused_format(case.replicas, case.quorums)]
-    notes = _all("note", describe_busiest(case.answering, case.quorums.weak))
+    problems += diagnosis.suspended_timers(case.replicas, case.quorums)
+    notes = _all("soon", diagnosis.bad_calls(case.replicas, case.quorums))
+    notes += _all("note", describe_busiest(case.answering, case.quorums.weak))
     return Trial(case.evidence.ordering.is_known, _all("now", problems) + case.evidence.ordering.findings + notes)
 
 
@@ -299,7 +301,7 @@ def _governance(case: _Case) -> Trial:
 
 def _organisations(case: _Case) -> Trial:
     """Name the keys of organisations without an administrator. One that never had any may be a tenant or an auditor."""
-    rows, findings = case.evidence.clients or (), []
+    rows, findings = case.evidence.clients or (), _all("note", diagnosis.full_access_table(case.replicas, case.quorums))
     for owner in sorted({row.grant.owner for row in rows if row.grant.owner and not row.revoked_at}):
         grants = active_grants(rows, owner)
         if not any(grant.is_administrator for grant in grants):

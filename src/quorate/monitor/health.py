@@ -20,7 +20,15 @@ from quorate.messages.report import (
 )
 from quorate.monitor.answers import UNREACHABLE, Answer, NoAnswer, Replica
 from quorate.monitor.certificates import bad_certificates, fault_of, refused_client
-from quorate.monitor.diagnosis import Terms, diagnose, differing_classes, format_in_use, refused_format, stalled_seconds
+from quorate.monitor.diagnosis import (
+    Terms,
+    crash_loops,
+    diagnose,
+    differing_classes,
+    format_in_use,
+    refused_format,
+    stalled_seconds,
+)
 from quorate.monitor.disks import (
     damaged_files,
     disk_alarm,
@@ -72,7 +80,7 @@ class Health(NamedTuple):
     durability: str
     replicas: list[Replica]
     restart_blockers: Sequence[str] = ()
-    """The problems that make a restart unsafe: all but the disk alarm and an old format, whose cure may need one."""
+    """The problems that make a restart unsafe. Crashes, the disk alarm and an old format may need one instead."""
 
     @property
     def primary(self) -> int | None:
@@ -104,7 +112,7 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     found.problems.extend(describe_links(dead))
     for describe in (describe_lag, hanging_disks, full_disks, damaged_files, bad_certificates, refused_client):
         found.problems.extend(describe(replicas))
-    problems = [*found.problems, *disk_alarm(replicas), *refused_format(replicas, quorums)]
+    problems = [*_crash_loops(replicas), *found.problems, *disk_alarm(replicas), *refused_format(replicas, quorums)]
     found.notes.extend(seen_by_others(replicas, quorums.weak, settings.status_interval_ms))
     found.notes.extend([*nearly_full_disks(replicas), *nearly_full_memory(replicas), *oversized_volumes(replicas)])
     silent = sum(1 for replica in replicas if replica.status in (LOST_VOTES, RECOVERING) or replica.votes_lost)
@@ -128,6 +136,10 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
         replicas=replicas,
         restart_blockers=found.problems,
     )
+
+
+def _crash_loops(replicas: Sequence[Replica]) -> Iterator[str]:
+    return crash_loops({replica.id: replica.crashes for replica in replicas})
 
 
 def _status_intervals(replicas: Sequence[Replica], usual: int) -> dict[int, int]:

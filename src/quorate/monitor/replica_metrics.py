@@ -30,6 +30,8 @@ _GAUGES: Final = {
     "needs_state": ("needs_state", "1 while it has to fetch a checkpoint from the others."),
     "state_format": ("state_format", "The format of the replicated state."),
     "disk_alarm": ("disk_alarm", "1 while the cluster refuses new data, because disks or memory are nearly full."),
+    "uptime_seconds": ("uptime_seconds", "Time since it started, restarted itself, or entered its configuration."),
+    "access_table_percent": ("access_percent", "How full the table of clients is."),
     "client_links": ("client_links", "Open connections of clients."),
 }
 _COUNTERS: Final = {
@@ -132,6 +134,12 @@ def _add_trouble(families: Families, report: Report) -> None:
     for name, (event, text) in _CONDITIONS.items():
         families.gauge(name, text, event in report.conditions)
     families.gauge("service_trouble", "1 while it is stopped by its service.", report.service_trouble is not None)
+    if report.crashes is not None:
+        families.gauge("recent_crashes", "Starts after a crash within 15 minutes.", report.crashes.count)
+        families.gauge("crashed_size_bytes", "The size of the process at its last crash.", report.crashes.size_bytes)
+    dropped, suspended = sum((report.dropped_calls or {}).values()), [*report.suspended_calls, *report.suspended_timers]
+    families.gauge("dropped_calls", "Dropped calls that still count against their keys.", dropped)
+    families.gauge("suspensions", "Methods that are suspended for a key, or whose timers are.", len(suspended))
     text = "What it noticed that correct members do not send, and damage to its files."
     families.counter("incidents", text, sum(report.incidents.values()))
     senders = {f"replica {peer}": peer for peer in report.links} | {STRANGERS: STRANGERS}

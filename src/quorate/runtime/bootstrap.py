@@ -32,7 +32,7 @@ from quorate.runtime.assembly import Assembly, Fittings, FrozenFittings
 from quorate.runtime.disk.durability import let_recover
 from quorate.runtime.disk.file_watch import FileWatch
 from quorate.runtime.divergence.slow_call import write_slow_call
-from quorate.runtime.exec_state import hand_over
+from quorate.runtime.exec_state import NOTES, hand_over
 from quorate.runtime.health.disk_probe import HANGS_SECONDS
 from quorate.runtime.health.first_start import warn_if_late
 from quorate.runtime.interrupts import Interrupts
@@ -50,6 +50,7 @@ from quorate.runtime.logged_service import SlowCalls
 from quorate.runtime.memory import drop_state, settle_memory
 from quorate.runtime.moving import keep_trying, keeps_service, probe_unconnected, tell_settings
 from quorate.runtime.ports import SystemClock
+from quorate.runtime.runs import record_run
 from quorate.runtime.schedule import Schedule, may_be_spared
 from quorate.runtime.stopping import Stopping, what_is_left
 from quorate.runtime.version_fetcher import VersionFetcher
@@ -82,7 +83,8 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
 
     Raises HasLeft once it has been removed from the cluster. Any error that stops the replica propagates.
     """
-    with hold_folder(folder.path), _until_signal() as end:
+    follows_last = NOTES not in os.environ  # else the watchdog has replaced the process because of a call
+    with hold_folder(folder.path), record_run(folder.path, follows_last=follows_last), _until_signal() as end:
         if folder.has_endorsed:
             remedy = "`quorate restore BACKUP FOLDER --cluster FILE` makes it a replica of that one"
             raise ConfigurationError(f"{folder.path} has endorsed a successor of this cluster: {remedy}")

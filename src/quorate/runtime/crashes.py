@@ -8,7 +8,8 @@ of a state in which something has failed.
   extension, so each one counts. If it comes in Python too, the replica stops. `runtime.exec_state` serves replicas
   without a disk.
 - A signal such as SIGSEGV ends the process. Python writes down where, and the next start finds that. Nothing is written
-  when a process is killed or the power fails. A crash in a replicated method is not blamed on the extension.
+  when a process is killed or the power fails. A crash in a replicated method, or for lack of memory, is not blamed on
+  the extension.
 """
 
 from __future__ import annotations

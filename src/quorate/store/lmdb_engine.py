@@ -15,6 +15,7 @@ import lmdb
 
 from quorate.host import system
 from quorate.host.folder_sync import sync_folder
+from quorate.host.system import close_on_exec
 from quorate.store.engine import Changes, Unreadable
 
 STORE_FILE: Final = "store.mdb"
@@ -180,6 +181,7 @@ class LmdbEngine:
             mode=0o600,
         )
         self._inode = self.path.stat().st_ino
+        close_on_exec(self.path)
 
     def _open(self) -> None:
         try:

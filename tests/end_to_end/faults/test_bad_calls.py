@@ -143,8 +143,10 @@ def test_each_mistake_fails_alone_and_stays_dropped(start_cluster, call, tmp_pat
     status = run_quorate("status", str(shop)).stdout
     assert ("is suspended from Shop.match until" in status, cluster.output.count("restarting")) == (True, restarts)
     assert "PROBLEM: the timers of `Shop.loop` are suspended" in status
+    assert "were dropped" in status
     assert run_quorate("client", "resume", str(shop)).returncode == 0
-    assert "is suspended from" not in run_quorate("status", str(shop)).stdout
+    status = run_quorate("status", str(shop)).stdout
+    assert ("is suspended from" in status, "were dropped" in status) == (False, False)
 
     folders = [shop / f"replica-{at}" for at in range(4)]
     for folder in folders:

@@ -83,6 +83,14 @@ def test_arguments_that_no_client_writes_are_refused(arguments, complaint):
     assert complaint in answer or b"these bytes are no value" in answer
 
 
+@pytest.mark.parametrize(("state_format", "complaint"), [(6, "these bytes are no value"), (7, "repeats over 4,194")])
+def test_an_argument_that_repeats_too_much_is_told_so(state_format, complaint):
+    replica = Replica(Box)
+    replica.state_format = state_format
+    with pytest.raises(TypeError, match=complaint):
+        replica.open(Box, "a").keep([[0] * 2100] * 2100)
+
+
 @dataclass
 class Amount:
     cents: Any

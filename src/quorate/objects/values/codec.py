@@ -19,6 +19,8 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.msgpack import Ext
 
+from quorate import features
+from quorate.objects.call_context import has_feature
 from quorate.objects.rows import encode
 from quorate.objects.values.forms import AGAIN, BY_TAG, FORMS, INSTANCE, TEXT, pairs_in_a_row
 from quorate.objects.values.instances import (
@@ -430,6 +432,8 @@ class _Reader:
         except MemoryError:
             raise
         except Exception:  # noqa: BLE001 - whatever a library says of bad bytes may differ between replicas
+            if self._repeated > _REPEATED_MAX == self._repeated_max and has_feature(features.REPEAT_ERRORS):
+                raise TypeError(f"an argument repeats over {_REPEATED_MAX:,} parts: send less at once") from None
             raise TypeError(
                 "these bytes are no value, or name a time zone that is not known here: is the client's Quorate newer?"
             ) from None

@@ -43,6 +43,7 @@ from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
 from quorate.runtime.proof_handler import ProofHandler
 from quorate.runtime.reception import Refusals
+from quorate.runtime.runs import read_crashes, recent
 from quorate.runtime.throttle import Throttle
 
 _NAMES_MAX: Final = 16
@@ -100,6 +101,7 @@ class Inspector:
         self.lacking_versions: Callable[[], set[str]] = set
         self.duplicates: Callable[[], list[int]] = list
         self.memory: Callable[[], Memory | None] = lambda: None
+        self._crashes = read_crashes(parts.folder.path)
         self._settings = settings_of(parts.folder.configuration)
 
     def watch(self, connections: Mapping[str, int], dialers: Mapping[int, Dialer]) -> None:
@@ -142,7 +144,7 @@ class Inspector:
         return self._latest if is_client else self._latest_for_monitors
 
     def brief_report(self) -> Report:
-        """Report only the protocol and disk fields. They tell whether this replica votes, and need no system call."""
+        """Report only the protocol and the machine. They tell whether this replica votes, and need no system call."""
         parts = self._parts
         told = parts.replica.report()
         signed = {str(number): digest for number, digest in told.checkpoints.get(parts.folder.replica_id, {}).items()}
@@ -150,6 +152,7 @@ class Inspector:
         fields |= {"checkpoints": signed, "incidents": {**told.incidents, **parts.driver.damages}}
         if isinstance(service := unwrapped(parts.found.service), ObjectsService):
             fields["service_trouble"] = told.service_trouble or service.version_trouble
+        fields |= {"memory": self.memory(), "crashes": recent(self._crashes)}
         return Report(**fields, storage_trouble=parts.driver.trouble, disk=parts.health.disk)
 
     def report(self) -> Report:
@@ -169,7 +172,6 @@ class Inspector:
             uptime_seconds=(clock.now() - self._started) / 1_000_000,
             links={str(other): self._link_state(other) for other in others},
             duplicates=self.duplicates(),
-            memory=self.memory(),
             configuration_read_only=not may_save_configuration(folder.path),
             damaged_files=self.damaged_files()[:_NAMES_MAX],
             dropped_frames=driver.dropped_frames,
@@ -214,6 +216,8 @@ class Inspector:
             clients_before_0_7=self._outdated_clients(),
             busiest_clients=self._busiest_clients(),
             suspended_calls=list(islice(_suspended_calls(self._parts.replica, self._parts.clock.wall()), _NAMES_MAX)),
+            dropped_calls=dict(islice(_dropped_calls(self._parts.replica, self._parts.clock.wall()), _NAMES_MAX)),
+            access_percent=self._parts.replica.core.tables.access.percent_used(),
             throttled_messages=self._throttle.held_messages,
         )
 
@@ -294,6 +298,13 @@ def _suspended_calls(replica: Replica, wall: int) -> Iterator[str]:
         for name, ends in tables.penalties.suspensions(grant.public_key, max(tables.time, wall)).items():
             until = datetime.fromtimestamp(ends // 1_000_000, UTC).isoformat()
             yield f"client {grant.name} is suspended from {name} until {until}"
+
+
+def _dropped_calls(replica: Replica, wall: int) -> Iterator[tuple[str, int]]:
+    tables = replica.core.tables
+    for key, row in reversed(tables.penalties.rows.items()):
+        if (grant := tables.access.grant(key)) is not None and max(tables.time, wall) < row.forgotten_at:
+            yield grant.name, row.drops
 
 
 def _versions_of(service: ObjectsService) -> list[str]:
