@@ -11,7 +11,7 @@ from sortedcontainers import SortedDict
 
 import quorate
 from quorate.core.ports import Context
-from quorate.objects.containers import index, sorted_map
+from quorate.objects.containers import btree, sorted_map
 from quorate.objects.storage import indexing
 
 PLAIN = "m: quorate.Map[int, int] = quorate.Map()"
@@ -59,7 +59,7 @@ class Shelf:
 
 @pytest.mark.parametrize("kind", KEYS)
 def test_it_agrees_with_sortedcontainers(replica_of, monkeypatch, kind):
-    monkeypatch.setattr(index, "FANOUT", 4)
+    monkeypatch.setattr(btree, "FANOUT", 4)
     random, model, shelf = Random(kind), SortedDict(), replica_of(Shelf).open(Shelf, "a")
     for step in range(120):
         added = [(KEYS[kind](random), step) for _ in range(random.randrange(8))]

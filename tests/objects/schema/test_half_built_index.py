@@ -10,7 +10,7 @@ import quorate
 from quorate.core.ports import Context
 from quorate.folders.folder import load_replica
 from quorate.messages.protocol import FetchState
-from quorate.objects.containers import index, sorted_map
+from quorate.objects.containers import btree, sorted_map
 from quorate.objects.storage import indexing
 from quorate.runtime.disk.durability import find
 from support.core.history import Shop
@@ -52,7 +52,7 @@ def restored(shop, name):
 def test_it_survives_a_state_transfer_a_restore_and_restarts(bank_of, tmp_path, monkeypatch):
     monkeypatch.setattr(sorted_map, "INDEXED_PER_CALL_MAX", 10)
     monkeypatch.setattr(indexing, "ENTRIES_PER_TICK", 3)
-    monkeypatch.setattr(index, "FANOUT", 4)
+    monkeypatch.setattr(btree, "FANOUT", 4)
     bank, random = bank_of(PLAIN), Random(1)
     shop = Shop(tmp_path, service=bank.path.stem)
     group, entries = shop.group, dict.fromkeys(random.sample(KEYS, 300), 0)

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from quorate import features
 from quorate.errors import IndexNotReady
 from quorate.objects.call_context import has_feature
-from quorate.objects.containers.index import END, FANOUT, Index
+from quorate.objects.containers.btree import END, FANOUT, BTree
 from quorate.objects.containers.map import Map
 from quorate.objects.outdated import OUTDATED, fail_call
 from quorate.objects.rows import Entry, new_prefix
@@ -141,10 +141,10 @@ class SortedMap(Map[_Key, _Value]):
         position = sort_key(key)
         return position + place, len(position)
 
-    def _index(self) -> Index:
+    def _index(self) -> BTree:
         """Return the index, which may be new or incomplete. After a change, pass it to `_note_index`."""
         stored = self._head().index
-        return Index(self._rows, new_prefix(self._rows)) if stored is None else Index(self._rows, *stored[:2])
+        return BTree(self._rows, new_prefix(self._rows)) if stored is None else BTree(self._rows, *stored[:2])
 
     def _unindexed(self) -> bytes | None:
         """The place of the newest entry that the index lacks. It lacks all older ones too."""
@@ -154,7 +154,7 @@ class SortedMap(Map[_Key, _Value]):
     def _is_small(self) -> bool:
         return len(self) <= INDEXED_PER_CALL_MAX
 
-    def _complete_index(self) -> Index:
+    def _complete_index(self) -> BTree:
         if (place := self._unindexed()) is None:
             return self._index()
         if not self._is_small():
@@ -177,7 +177,7 @@ class SortedMap(Map[_Key, _Value]):
         finally:
             self._note_index(index, place)
 
-    def _note_index(self, index: Index, unindexed: bytes | None) -> None:
+    def _note_index(self, index: BTree, unindexed: bytes | None) -> None:
         head, stored = self._head(), (index.prefix, index.allocated, unindexed)
         if head.index != stored:
             self._put_head(replace(head, index=stored))

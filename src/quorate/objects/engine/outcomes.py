@@ -3,7 +3,7 @@
     _OUTCOME + id           the fingerprint of the call's bytes, the next id in the list, and the answer
     _USAGE + account        the bytes charged to an account
     _LIST + time + account  the first id of a list
-    _LISTS                  the earliest list, and the allocated nodes of an `Index` of all of them
+    _LISTS                  the earliest list, and the allocated nodes of a `BTree` of all of them
     _EXTENDED + account     the same for an account's extended lists
 
 An id is a hash of the key and its scope. Times include `timers.time_offset`, so a clock reset changes no retention.
@@ -25,7 +25,7 @@ from quorate import features
 from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.errors import KeyReused, TooManyKeys
-from quorate.objects.containers.index import END, Index
+from quorate.objects.containers.btree import END, BTree
 from quorate.objects.proxy.idempotency import KEEP_SECONDS, KEEP_SECONDS_MAX, Keyed
 from quorate.objects.rows import Rows, encode
 from quorate.objects.storage.timers import time_offset
@@ -220,11 +220,11 @@ def _discard(rows: Rows, name: bytes) -> None:
         _note_earliest(rows, index)
 
 
-def _indexes_of(rows: Rows, name: bytes) -> Iterator[Index]:
+def _indexes_of(rows: Rows, name: bytes) -> Iterator[BTree]:
     _, account, suffix = _parts_of(name)
     for prefix in (_LISTS, _EXTENDED + account) if suffix == _AFTER_A_DAY else (_LISTS,):
         head = rows.get(prefix)
-        yield Index(rows, prefix, 1 if head is None else head[1])
+        yield BTree(rows, prefix, 1 if head is None else head[1])
 
 
 def _earliest(rows: Rows, prefix: bytes) -> bytes | None:
@@ -232,7 +232,7 @@ def _earliest(rows: Rows, prefix: bytes) -> bytes | None:
     return None if head is None else bytes(head[0])
 
 
-def _note_earliest(rows: Rows, index: Index) -> None:
+def _note_earliest(rows: Rows, index: BTree) -> None:
     earliest = next(index.scan(b"", END, False), None)
     rows.put(index.prefix, earliest and (earliest[0], index.allocated))
 

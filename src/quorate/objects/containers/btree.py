@@ -1,4 +1,4 @@
-"""The index of a `quorate.SortedMap`: a B+ tree from bytes to integers, with one row per node. Node 0 is the root.
+"""A B+ tree from bytes to integers, with one row per node. Node 0 is the root.
 
 Nodes are removed when they are empty, and never merged. The height is logarithmic in the number of insertions.
 """
@@ -32,7 +32,7 @@ class _Node(msgspec.Struct, array_like=True, gc=False):
 _read_node: Final = msgspec.msgpack.Decoder(_Node).decode
 
 
-class Index:
+class BTree:
     """A tree in the rows that begin with *prefix*. The caller stores *allocated*, the next free node number."""
 
     def __init__(self, rows: Rows, prefix: bytes, allocated: int = 1) -> None:
