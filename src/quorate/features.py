@@ -128,3 +128,4 @@ ROWS_FOR_ADMINISTRATORS: Final = 7  # other keys cannot fill the access table
 REPEAT_ERRORS: Final = 7  # an argument that repeats too much is told so
 CONSUMER_ATTEMPTS: Final = 7  # a stream's consumer is created and seen when it tries to read or claim
 LIBRARIES_IN_BACKUPS: Final = 7  # a full backup names the replicas' libraries, in a field that 0.6 refuses
+COMPARABLE_KEYS: Final = 7  # a SortedMap refuses a key or bound of a kind that it lacks; `Map.after` an absent key

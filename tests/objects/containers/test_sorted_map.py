@@ -1,5 +1,6 @@
 """`quorate.SortedMap`, judged by `sortedcontainers`."""
 
+from contextlib import nullcontext
 from copy import deepcopy
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
@@ -99,7 +100,26 @@ def is_between(start, key, stop):
         return False
 
 
-def test_a_range_has_the_keys_that_python_finds_between_its_bounds():
+@pytest.mark.parametrize("seed", range(3))
+def test_a_key_or_bound_is_refused_if_python_cannot_compare_it(seed):
+    random = Random(seed)
+    for _ in range(30):
+        entries = quorate.SortedMap()
+        for key in (any_key(random) for _ in range(40)):
+            try:
+                later = [one for one in entries if key <= one]
+            except TypeError:
+                for use in (entries.range, entries.before, entries.setdefault):
+                    with pytest.raises(TypeError, match="cannot be compared"):
+                        use(key)
+            else:
+                assert [one for one, _ in entries.range(key)] == later
+                entries[key] = 0
+        assert list(entries) == sorted(entries)
+
+
+def test_a_range_of_format_6_has_the_keys_that_python_finds_between_its_bounds(monkeypatch):
+    monkeypatch.setattr(sorted_map, "has_feature", lambda feature: feature <= 6)
     random = Random(1)
     entries = quorate.SortedMap({any_key(random): 0 for _ in range(600)})
     order = list(entries)
@@ -126,6 +146,10 @@ class Diary:
     def before(self, when: datetime) -> object:
         return self.events.before((when,))
 
+    @quorate.reads
+    def everything(self) -> quorate.SortedMap:
+        return self.events
+
 
 def test_a_key_without_a_zone_spoils_no_range_from_format_6_on(replica_of):
     diary = (replica := replica_of(Diary)).open(Diary, "d")
@@ -142,6 +166,30 @@ def test_a_key_without_a_zone_spoils_no_range_from_format_6_on(replica_of):
     for bound in (first, (first.date(),), (fifth, "0")):
         with pytest.raises(TypeError, match="cannot be compared"):
             diary.between(bound, None)
+    replica.state_format = 7
+    diary.add(first)
+    diary.add(datetime(2030, 1, 21))
+    assert diary.between((first,), (tenth,)) == ["1", "5"]
+    assert diary.between(None, None) == list(deepcopy(diary.everything()).values()) == ["20", "21", "1", "5"]
+
+
+def test_a_time_without_a_zone_is_neither_a_bound_nor_a_key_beside_times_with_one(replica_of):
+    diary = replica_of(Diary).open(Diary, "d")
+    diary.add(aware := datetime(2030, 1, 5, tzinfo=UTC))
+    for start, stop in ((datetime(2020, 1, 1),), None), ((aware,), (datetime.max,)):
+        with pytest.raises(TypeError, match="a time zone only if"):
+            diary.between(start, stop)
+    with pytest.raises(TypeError, match="a time zone only if"):
+        diary.add(datetime(2030, 1, 6))
+
+
+@pytest.mark.parametrize("state_format", [6, 7])
+def test_paging_after_an_absent_key_does_not_start_again(bank_of, state_format):
+    bank = bank_of(PLAIN)
+    bank.state_format = state_format
+    bank["a"].do("self.m.update({1: 1, 3: 3})")
+    with pytest.raises(KeyError) if state_format == 7 else nullcontext():
+        assert bank["a"].show("self.m.after(2, 9)") == "[1, 3]"
 
 
 def test_mistakes_are_refused_and_change_nothing():

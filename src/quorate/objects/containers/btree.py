@@ -33,10 +33,13 @@ _read_node: Final = msgspec.msgpack.Decoder(_Node).decode
 
 
 class BTree:
-    """A tree in the rows that begin with *prefix*. The caller stores *allocated*, the next free node number."""
+    """A tree in the rows that begin with *prefix*. The caller stores *allocated*, the next free node number.
+
+    It caches its nodes, so nothing else may change these rows while it is in use."""
 
     def __init__(self, rows: Rows, prefix: bytes, allocated: int = 1) -> None:
         self._rows, self.prefix, self.allocated = rows, prefix, allocated
+        self._nodes: dict[int, _Node] = {}
 
     def insert(self, key: bytes, value: int) -> None:
         """Add a key that is absent."""
@@ -72,6 +75,10 @@ class BTree:
             for child in node.values[node.child_for(low) : node.child_for(high) + 1][::step]:
                 yield from self.scan(low, high, reverse, child)
 
+    def first(self, low: bytes, high: bytes) -> bytes | None:
+        """Return the least key with `low <= key < high`, if there is one."""
+        return next(self.scan(low, high, False), (None,))[0]
+
     def _path_up(self, key: bytes) -> list[tuple[int, _Node, int]]:
         """Return the nodes from the key's leaf to the root, each with its number and the key's position."""
         path, number = [], 0
@@ -86,8 +93,11 @@ class BTree:
         return self.allocated - 1
 
     def _get(self, number: int) -> _Node:
-        row = self._rows.get(self.prefix + encode(number))
-        return _Node(True, [], []) if row is None else _read_node(row)
+        if (node := self._nodes.get(number)) is None:
+            row = self._rows.get(self.prefix + encode(number))
+            node = self._nodes[number] = _Node(True, [], []) if row is None else _read_node(row)
+        return node
 
     def _put(self, number: int, node: _Node) -> None:
+        self._nodes[number] = node if node.keys else _Node(True, [], [])
         self._rows.put(self.prefix + encode(number), encode(node) if node.keys else None)

@@ -27,6 +27,8 @@ from typing import Any, Final, Generic, Self, TypeVar, cast
 import msgspec
 from msgspec.structs import replace
 
+from quorate import features
+from quorate.objects.call_context import has_feature
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
 from quorate.objects.rows import ALIAS, Entry, Rows, discard, encode, new_prefix, read_entry
 from quorate.objects.values import codec
@@ -157,9 +159,11 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return dict(self.items())
 
     def after(self, key: _Key | None, count: int) -> list[_Key]:
-        """Return up to *count* keys that follow *key*, for paging. If *key* is None or absent, start at the first
-        key."""
+        """Return up to *count* keys that follow *key*, for paging, or the first ones if it is None. Raises KeyError if
+        *key* is absent: to page while others delete, use a `SortedMap`."""
         entry = None if key is None else self._find(key)[1]
+        if entry is None and key is not None and has_feature(features.COMPARABLE_KEYS):
+            raise KeyError(key)
         place = self._head().first if entry is None else entry.after
         keys: list[_Key] = []
         while place is not None and len(keys) < count:
@@ -184,7 +188,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return self
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return type(self) if self._keeps_index else Map, (self.copy(),)
+        return Map, (self.copy(),)
 
     @recursive_repr("{...}")
     def __repr__(self) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import operator
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import datetime
 from decimal import Decimal
@@ -27,7 +27,7 @@ from quorate.objects.rows import Entry, new_prefix
 from quorate.objects.values.display import alternatives, item_types
 from quorate.objects.values.forms import FORMS, add_form, paired
 from quorate.objects.values.hints import Collection, Record, Scalar, Type
-from quorate.objects.values.order import SORTABLE, incomparable_spans, sort_key
+from quorate.objects.values.order import SORTABLE, incomparable_spans, is_incomparable, sort_key
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
@@ -44,6 +44,7 @@ class SortedMap(Map[_Key, _Value]):
     Example: `payments: quorate.SortedMap[tuple[date, int], Payment] = quorate.SortedMap()`"""
 
     _keeps_index = True
+    _allows_mixed_keys = False
 
     def range(
         self, start: Any = None, stop: Any = None, *, limit: int | None = None, reverse: bool = False, after: Any = None
@@ -51,8 +52,7 @@ class SortedMap(Map[_Key, _Value]):
         """Return up to *limit* pairs of key and value with `start <= key < stop`. None means no bound.
 
         With *reverse*, the greatest key comes first. For the next page, pass the last key as *after*; it need not exist
-        any more. Keys that cannot be compared with *start* or *stop* are left out. Raises TypeError if that is because
-        the bound has another type than the annotation of the keys.
+        any more. Raises TypeError if a bound cannot be compared with the keys.
 
         Example: `self.payments.range((monday,), (friday,), limit=100)`
         """
@@ -77,12 +77,18 @@ class SortedMap(Map[_Key, _Value]):
         stop = key if has_feature(features.MIXED_RANGES) else None
         return next((found for found, _ in self.range(stop=stop, after=key, limit=1, reverse=True)), None)
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _filled, (type(self), list(self.items()))
+
     def _bound(self, bound: Any) -> tuple[bytes, bytes]:
-        """Return a bound's sort key and index key. Python compares it with its neighbours, because the index would
-        silently put a `date` before every `datetime`. Not so if the bound has the declared type: then the odd one is
-        the neighbour, which another caller may have stored."""
+        """Return a bound's sort key and index key. The index would silently put a `date` before every `datetime`, so
+        such a bound is refused. State format 6 compares it with its neighbours, unless it has the declared type."""
         whole, length = self._index_item(self._find(bound)[0], bound)
         position = whole[:length]
+        if has_feature(features.COMPARABLE_KEYS):
+            if self:
+                refuse_incomparable(bound, self._complete_index(), self._contents.title)
+            return position, whole
         if has_feature(features.MIXED_RANGES) and _is_declared(self._contents.key, bound):
             return position, whole
         for key, offset in self._scan(b"", position, True, 1) + self._scan(position, END, False, 1):
@@ -120,9 +126,11 @@ class SortedMap(Map[_Key, _Value]):
 
     def _add(self, place: bytes, key: Any) -> Entry:
         item = self._index_item(place, key)
-        unindexed = self._unindexed()
+        unindexed, index = self._unindexed(), self._index() if self._head().index else None
+        if index is not None and not self._allows_mixed_keys and has_feature(features.COMPARABLE_KEYS):
+            refuse_incomparable(key, index, self._contents.title)
         entry = super()._add(place, key)
-        index = self._index()
+        index = index or self._index()
         index.insert(*item)
         self._note_index(index, unindexed)
         return entry
@@ -183,6 +191,22 @@ class SortedMap(Map[_Key, _Value]):
             self._put_head(replace(head, index=stored))
 
 
+def refuse_incomparable(key: Any, tree: BTree, title: str) -> None:
+    """Raise TypeError if Python could not compare a key or a bound with the keys in *tree*."""
+    if is_incomparable(key, tree.first):
+        remedy = "use their types, and a time zone only if they have one"
+        raise TypeError(f"a key or bound cannot be compared with the keys of {title}: {remedy}")
+
+
+def _filled(cls: type[SortedMap[Any, Any]], items: Iterable[tuple[Any, Any]]) -> SortedMap[Any, Any]:
+    """Copy a map, which may have mixed keys from before state format 7."""
+    made = cls()
+    made._allows_mixed_keys = True
+    made.update(items)
+    del made._allows_mixed_keys
+    return made
+
+
 def _remainder(low: bytes, high: bytes, last: bytes, reverse: bool) -> tuple[bytes, bytes]:
     """Narrow a range of index keys to those that a scan visits after *last*."""
     return (low, min(high, last)) if reverse else (max(low, last + b"\0"), high)
@@ -219,7 +243,7 @@ def _group_of(cls: type) -> object:
 def _decode(*parts: Any) -> SortedMap[Any, Any]:
     if not has_feature(features.SORTED_MAPS):
         raise KeyError(_TAG)  # as in a release that lacks the tag
-    return SortedMap(paired(parts))
+    return _filled(SortedMap, paired(parts))
 
 
 add_form(SortedMap, FORMS[Map]._replace(tag=_TAG, make=_decode))

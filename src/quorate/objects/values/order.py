@@ -5,7 +5,7 @@ The first byte names the kind of value. No encoding is a prefix of another, so t
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, Final
@@ -40,14 +40,32 @@ def sort_key(key: Any) -> bytes:
     raise TypeError(f"a {type(key).__name__} cannot be the key of a SortedMap: {SORTABLE_TEXT}")
 
 
-def incomparable_spans(key: Any, prefix: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
-    """Yield the spans `low <= sort key < high` of all keys that Python cannot compare with *key*. Two tuples are
-    compared at the first item in which they differ, and *prefix* encodes the items before that."""
-    kind = sort_key(key)[: 2 if isinstance(key, datetime | time) else 1]
-    yield prefix + b"\1", prefix + kind  # a zero byte ends a shorter tuple
-    yield prefix + kind[:-1] + bytes([kind[-1] + 1]), prefix + b"\xff"
+def incomparable_spans(key: Any) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the spans `low <= sort key < high` of all keys that Python cannot compare with *key*."""
+    for low, first, end, high in _comparisons(key, b""):
+        yield from ((low, first), (end, high))
+
+
+def is_incomparable(key: Any, least: Callable[[bytes, bytes], bytes | None]) -> bool:
+    """Whether comparing *key* with some stored keys fails, and none has its type in that position. So a map that has
+    mixed keys from before state format 7 stays usable. *least* returns the least stored sort key in a span."""
+    for low, first, end, high in _comparisons(key, b""):
+        if (found := least(low, high)) is None:
+            return False
+        if not first <= found < end and least(first, end) is None:
+            return True
+    return False
+
+
+def _comparisons(key: Any, prefix: bytes) -> Iterator[tuple[bytes, bytes, bytes, bytes]]:
+    """For *key* and each of its items, yield the span of the keys with which Python compares it, around the span of
+    those for which that works. Two tuples are compared at the first item in which they differ, and *prefix* encodes
+    the items before that."""
+    kind = b"(" if isinstance(key, tuple) else sort_key(key)[: 2 if isinstance(key, datetime | time) else 1]
+    following = kind[:-1] + bytes([kind[-1] + 1])
+    yield prefix + b"\1", prefix + kind, prefix + following, prefix + b"\xff"  # a zero byte ends a shorter tuple
     for item in key if isinstance(key, tuple) else ():
-        yield from incomparable_spans(item, prefix + kind)
+        yield from _comparisons(item, prefix + kind)
         kind += sort_key(item)
 
 
