@@ -14,6 +14,7 @@ from benchmarks.parts import (
     gateway,
     history,
     http,
+    indexes,
     large_keys,
     large_state,
     light_clients,
@@ -87,7 +88,7 @@ PARTS: Final = {
             "Large keys",
             "A small write to a Redis key with many elements.",
             [large_keys.large_keys],
-            [ranges.sorted_map],
+            [ranges.sorted_map, indexes.indexes],
         ),
     )
 }

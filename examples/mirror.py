@@ -13,24 +13,18 @@ class Stock:
         self.changes.append((item, self.counts[item]))
 
     @quorate.reads
-    def head(self) -> int:
-        return len(self.changes)
-
-    @quorate.reads
-    def since(self, position: int) -> list[tuple[str, int]]:
-        return self.changes[position : position + 1000]
+    def since(self, cursor: quorate.Cursor | None) -> tuple[list[tuple[str, int]], quorate.Cursor]:
+        return self.changes.since(cursor, 1000)
 
 
 def mirror(cluster: quorate.Client, db: sqlite3.Connection) -> None:
-    stock = cluster.open(Stock, "main")
-    db.execute("create table if not exists stock(item primary key, count, position)")
-    (position,) = db.execute("select coalesce(max(position), 0) from stock").fetchone()
-    for head in cluster.watch(quorate.call(stock.head)):
-        while position < head:
-            with db:  # a page and its position are stored together
-                for item, count in stock.since(position):
-                    position += 1
-                    db.execute("replace into stock values(?, ?, ?)", (item, count, position))
+    db.execute("create table if not exists stock(item primary key, count)")
+    db.execute("create table if not exists progress as select null as cursor")
+    (start,) = db.execute("select cursor from progress").fetchone()
+    for changes, cursor in cluster.tail(cluster.open(Stock, "main").since, start):
+        with db:  # a page and its cursor are stored together
+            db.executemany("replace into stock values(?, ?)", changes)
+            db.execute("update progress set cursor = ?", (cursor,))
 
 
 if __name__ == "__main__":

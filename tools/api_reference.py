@@ -52,7 +52,10 @@ SECTIONS: Final = {
             "migration",
             "Map",
             "SortedMap",
+            "Index",
+            "IndexView",
             "Log",
+            "Cursor",
             "now",
             "random",
             "uuid",
@@ -60,7 +63,7 @@ SECTIONS: Final = {
             "caller",
             "next_token",
         ),
-        *("open_object", "name_of", "call_at", "call_later", "cancel_call", "pretend"),
+        *("open_object", "name_of", "call_at", "call_later", "call_every", "cancel_call", "pretend"),
         *("caller_owner", "allows", "keeps"),
     ),
     "Receipts": ("Receipt", "verify_receipt", "VerifiedReceipt"),
@@ -89,8 +92,9 @@ INTERNAL: Final = {
         "let_go",
     },
     "LocalCluster": {"ask", "ask_later", "clock"},
-    "Map": {"attach"},
+    "Map": {"attach", "flush"},
     "SortedMap": {"attach"},
+    "Index": {"fields", "is_unique", "field", "title", "definition"},
     "TableService": {
         "checkpoint",
         "digest",
@@ -116,7 +120,7 @@ INTERNAL: Final = {
     },
 }
 """Members that only other parts of Quorate call."""
-EVERYDAY: Final = ("open", "together", "watch", "names", "delete", "with_receipt", "invoke", "query", "close")
+EVERYDAY: Final = ("open", "together", "watch", "tail", "names", "delete", "with_receipt", "invoke", "query", "close")
 """The members of both clients that are listed first, in this order."""
 ADVANCED: Final = {"Client": "For monitoring:", "AsyncClient": "For gateways, administration and monitoring:"}
 """The line that introduces the other members of each client."""
@@ -124,6 +128,7 @@ QUESTIONS: Final = ("Executed", "Safe to retry")
 """The docstring of each error has a paragraph that begins with each of these."""
 WITH_CONSTRUCTOR: Final = (
     "Map",
+    "Index",
     "Log",
     "Table",
     "testing.LocalCluster",
@@ -271,13 +276,15 @@ def signature_of(module: str, name: str, node: ast.stmt) -> str:
 def entry(name: str) -> Iterator[str]:
     """The blocks that describe a function, or a class with its members."""
     module, node = public(name)
-    yield f"### {node.name}"
+    yield f"### {name_of(node)}"
     if isinstance(node, Function):
         yield f"`{signature_of(module, node.name, node)}`"
     elif name in WITH_CONSTRUCTOR:
         constructor = next(member for member in node.body if name_of(member) == "__init__")
         yield f"`{signature_of(module, node.name, constructor)}`"
-    yield from paragraphs_of(name, ast.get_docstring(node))
+    body = tree_of(module).body
+    docstring = body[body.index(node) + 1].value.value if isinstance(node, ast.Assign) else ast.get_docstring(node)
+    yield from paragraphs_of(name, docstring)
     if "." in name:
         yield f"It is in `quorate.{name.rpartition('.')[0]}`."
     yield from list_of_members(name)

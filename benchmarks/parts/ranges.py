@@ -17,7 +17,7 @@ from quorate.objects.engine.json_calls import encode_call
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.wire.calls import Returned, decode_answer
 
-_SMALL: Final = 1000
+SMALL: Final = 1000
 _CALLS: Final = 200
 _CONTEXT: Final = Context(b"c" * 32, 1, b"", 1)
 
@@ -48,9 +48,9 @@ class Sorted(Unsorted):
         return self.entries.range(_scattered(first) * 4 // 5, limit=size)  # far enough from the end to be full
 
 
-def _filled(cls: type[Any], entries: int) -> Callable[[str], Sample]:
+def filled(cls: type[Any], entries: int) -> Callable[[str], Sample]:
     """Fill an object, and return a function that measures one of its methods."""
-    service, turns = ObjectsService({cls.__name__: class_info(cls)}), count(entries + _SMALL, _CALLS)
+    service, turns = ObjectsService({cls.__name__: class_info(cls)}), count(entries + SMALL, _CALLS)
 
     def seconds_of(method: str, first: int, size: int) -> float:
         operation = encode_call(cls.__name__, "measured", method, {"first": first, "size": size})
@@ -68,19 +68,19 @@ def _filled(cls: type[Any], entries: int) -> Callable[[str], Sample]:
             seconds_of("remove", first, _CALLS)
         return {Metric.CPU: 1e6 * seconds / _CALLS}
 
-    for first in range(0, entries, _SMALL):
-        seconds_of("insert", first, _SMALL)
+    for first in range(0, entries, SMALL):
+        seconds_of("insert", first, SMALL)
     return turn
 
 
 def sorted_map(options: Options) -> Rows:
     """Inserts and ranges at scattered keys."""
-    objects = {"large": _filled(Sorted, options.keys), "small": _filled(Sorted, _SMALL)}
+    objects = {"large": filled(Sorted, options.keys), "small": filled(Sorted, SMALL)}
     ranges = alternate({name: partial(turn, "page") for name, turn in objects.items()}, options.rounds)
-    objects["small Map"] = _filled(Unsorted, _SMALL)
+    objects["small Map"] = filled(Unsorted, SMALL)
     inserts = alternate({name: partial(turn, "insert") for name, turn in objects.items()}, options.rounds)
     title = f"SortedMap of {options.keys:,}"
     yield ranges.row(f"{title}: a range of 100", "large", Metric.CPU, ("large", "small"))
     yield inserts.row(f"{title}: an insert", "large", Metric.CPU, ("large", "small"))
-    yield inserts.row(f"SortedMap of {_SMALL:,}: an insert", "small", Metric.CPU, ("small", "small Map"))
-    yield inserts.ratio(f"{title}: an insert, against a Map of {_SMALL:,}", Metric.CPU, "large", "small Map")
+    yield inserts.row(f"SortedMap of {SMALL:,}: an insert", "small", Metric.CPU, ("small", "small Map"))
+    yield inserts.ratio(f"{title}: an insert, against a Map of {SMALL:,}", Metric.CPU, "large", "small Map")

@@ -1,6 +1,6 @@
 # Alerts for Quorate; docs/operations/monitoring.md says what to do about each.
 # `critical` means that clients get no answers, or cannot write. A client can raise an alert only by filling disks or memory,
-# or with calls that do not finish.
+# or with calls that do not finish or timers that fail.
 groups:
   - name: quorate
     rules:
@@ -133,6 +133,11 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "The memory of replica {{ $labels.replica }} is nearly full"}
+
+      - alert: QuorateTimerFailed
+        expr: count by (cluster_id, method, exception) (quorate_failed_timers) * 3 > on (cluster_id) group_left max by (cluster_id) (quorate_replicas) - 1
+        labels: {severity: warning}
+        annotations: {summary: "A timer of {{ $labels.method }} has failed with {{ $labels.exception }}"}
 
       - alert: QuorateVolumesExceedDisk
         expr: quorate_disk_promised_bytes > clamp_min(quorate_disk_room_bytes, 0)

@@ -179,6 +179,20 @@ tests:
           - exp_labels: {severity: "warning", replica: "0", cluster_id: "a"}
             exp_annotations: {summary: "The memory of replica 0 is nearly full"}
 
+  - name: a timer fails, as first one replica says, and then two
+    interval: 1m
+    input_series:
+      - {series: 'quorate_replicas{cluster_id="a",replica="0"}', values: 4x20}
+      - {series: 'quorate_failed_timers{cluster_id="a",replica="0",method="A.b",exception="KeyError"}', values: 1x20}
+      - {series: 'quorate_failed_timers{cluster_id="a",replica="1",method="A.b",exception="KeyError"}', values: _x10 1x9}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: QuorateTimerFailed}
+      - eval_time: 13m
+        alertname: QuorateTimerFailed
+        exp_alerts:
+          - exp_labels: {severity: "warning", cluster_id: "a", method: "A.b", exception: "KeyError"}
+            exp_annotations: {summary: "A timer of A.b has failed with KeyError"}
+
   - name: a disk fills up, and another hangs
     interval: 1m
     input_series:

@@ -32,7 +32,9 @@ if TYPE_CHECKING:
         ClusterReplaced,
         ClusterUnreachable,
         ConfigurationError,
+        CursorExpired,
         DiskFull,
+        DuplicateKey,
         IndexNotReady,
         InvalidProof,
         KeyReused,
@@ -52,6 +54,7 @@ if TYPE_CHECKING:
     )
     from quorate.objects.call_context import (
         call_at,
+        call_every,
         call_later,
         caller,
         caller_owner,
@@ -65,7 +68,7 @@ if TYPE_CHECKING:
         random,
         uuid,
     )
-    from quorate.objects.containers import Log, Map, SortedMap
+    from quorate.objects.containers import Cursor, Index, IndexView, Log, Map, SortedMap
     from quorate.objects.declaration.classes import migration, reads, replicated
     from quorate.objects.engine.permissions import allows, keeps
     from quorate.objects.proxy.idempotency import once
@@ -87,10 +90,15 @@ __all__ = [
     "ConfigurationError",
     "Context",
     "Counter",
+    "Cursor",
+    "CursorExpired",
     "Dict",
     "DiskFull",
+    "DuplicateKey",
     "Election",
+    "Index",
     "IndexNotReady",
+    "IndexView",
     "InvalidProof",
     "KeyReused",
     "LeaseLost",
@@ -124,6 +132,7 @@ __all__ = [
     "allows",
     "call",
     "call_at",
+    "call_every",
     "call_later",
     "caller",
     "caller_owner",
@@ -157,6 +166,9 @@ _MODULES = {
     "Queue": "quorate.batteries",
     "Semaphore": "quorate.batteries",
     "Set": "quorate.batteries",
+    "Cursor": "quorate.objects.containers",
+    "Index": "quorate.objects.containers",
+    "IndexView": "quorate.objects.containers",
     "Log": "quorate.objects.containers",
     "Map": "quorate.objects.containers",
     "SortedMap": "quorate.objects.containers",
@@ -186,6 +198,7 @@ _MODULES = {
     "reads": "quorate.objects.declaration.classes",
     "replicated": "quorate.objects.declaration.classes",
     "call_at": "quorate.objects.call_context",
+    "call_every": "quorate.objects.call_context",
     "call_later": "quorate.objects.call_context",
     "cancel_call": "quorate.objects.call_context",
     "name_of": "quorate.objects.call_context",

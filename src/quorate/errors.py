@@ -168,11 +168,27 @@ class TooManyKeys(RequestRefused):
 
 
 class IndexNotReady(RequestRefused):
-    """The call needs the order of a large `SortedMap` that was a `Map`, and the replicas are still building its index.
+    """The call needs an `Index`, or the order of a `SortedMap` that was a `Map`, which the replicas have not built yet.
 
     Executed: No.
 
     Safe to retry: Yes, also with the same idempotency key."""
+
+
+class DuplicateKey(RequestRefused, ValueError):
+    """At the end of the call, two records would have had the same key in a unique `Index`.
+
+    Executed: No.
+
+    Safe to retry: Yes, but it fails again while the other record has that key."""
+
+
+class CursorExpired(RequestRefused):
+    """A `Log` cannot go on from this cursor without a gap or a repetition. Rebuild what was made from it.
+
+    Executed: No.
+
+    Safe to retry: Yes, but it fails again."""
 
 
 class AwaitsApproval(RequestFailed):

@@ -129,3 +129,7 @@ REPEAT_ERRORS: Final = 7  # an argument that repeats too much is told so
 CONSUMER_ATTEMPTS: Final = 7  # a stream's consumer is created and seen when it tries to read or claim
 LIBRARIES_IN_BACKUPS: Final = 7  # a full backup names the replicas' libraries, in a field that 0.6 refuses
 COMPARABLE_KEYS: Final = 7  # a SortedMap refuses a key or bound of a kind that it lacks; `Map.after` an absent key
+KEPT_TIMERS: Final = 7  # timers may repeat, and one that raises or is dropped waits alone for a retry
+TIMELY_LEASES: Final = 7  # the timers of leases run first, and only a gap between ticks is an outage
+INDEXES: Final = 7
+CURSORS: Final = 7  # the items of a Log keep their numbers when it becomes empty, and it counts changes of their order

@@ -196,6 +196,18 @@ def test_a_service_of_the_user_may_be_why_states_differ() -> None:
     assert "deterministic" not in describe_cause("quorate.files")
 
 
+def test_failed_timers_and_unfinished_indexes_are_named_if_a_correct_replica_reports_them(cluster_folder) -> None:
+    def told(done):
+        indexes = [("Shop.by_day", f"is being built, and has {done} of 9 entries"), ("Shop.by_id", "cannot be unique")]
+        return {"failed_timers": [("Shop.close", "KeyError", done)], "unfinished_indexes": indexes}
+
+    assert not found(cluster_folder, told(1)).problems
+    timer, index = (findings := found(cluster_folder, told(1), told(2))).problems
+    assert "a timer of `Shop.close` has failed with KeyError" in timer
+    assert index == "the index `Shop.by_id` cannot be unique"
+    assert "the index `Shop.by_day` is being built, and has 1 of 9 entries" in findings.notes
+
+
 def test_suspended_timers_are_named_if_a_correct_replica_reports_them(cluster_folder: ClusterFolder) -> None:
     told = {"suspended_timers": ["Shop.loop"]}
     assert not found(cluster_folder, told).problems

@@ -126,6 +126,9 @@ def test_the_mirror_of_the_guide_resumes_where_it_stopped(monkeypatch):
             with pytest.raises(RuntimeError, match="would wait for ever"):
                 example.mirror(cluster, db)
             assert db.execute("select count(*), min(count), max(count) from stock").fetchone() == (1000, total, total)
+        cluster.clock.service.raise_token_floor(cluster.clock.time)  # as a restore does
+        with pytest.raises(quorate.CursorExpired):
+            example.mirror(cluster, db)
 
 
 def test_a_local_cluster_gives_receipts_that_verify(quorate_cluster):

@@ -27,6 +27,7 @@ from quorate.host.writing import put_in_place
 from quorate.objects.declaration.builtin_methods import NAMES
 from quorate.objects.engine.inspection import CLASSES, PAGE_DEFAULT, PAGE_MAX, SHOW
 from quorate.objects.engine.json_calls import describe_error, encode_call
+from quorate.objects.engine.maintenance import DISCARD_TIMERS, FAILED_TIMERS, RETRY_TIMERS, UNFINISHED_INDEXES
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.engine.words import WORDS, parse_word, why_not_json
 from quorate.objects.values import codec
@@ -35,7 +36,7 @@ from quorate.objects.values.scopes import Scope
 from quorate.objects.wire.calls import JSON_SUFFIX, RaisedWithFrames, Returned, decode_answer
 from quorate.objects.wire.tracebacks import format_frames
 from quorate.services.registry import has_classes
-from quorate.text.wording import printable
+from quorate.text.wording import counted, printable
 
 _LIMIT: Final = click.IntRange(1, PAGE_MAX)
 
@@ -130,9 +131,92 @@ def show(directory: Path, kind: str, name: str, timeout: float, as_json: bool, *
             say(f"  next page: --field {field} --cursor {container['cursor']}")
     for timer in view["timers"]:
         arguments = ", ".join(f"{parameter}={as_text(value)}" for parameter, value in timer["arguments"].items())
-        say(f"timer {timer['number']} at {timer['due'].isoformat(timespec='seconds')}: {timer['method']}({arguments})")
+        say(f"{_describe_timer(timer)}: {timer['method']}({arguments})")
     if not view["has_all_timers"]:
         say("the object may have more timers")
+
+
+def _describe_timer(timer: dict[str, Any]) -> str:
+    every = f" (every {timer['every']})" if "every" in timer else ""
+    failed = f" failed with {timer['exception']}" if "exception" in timer else ""
+    return f"timer {timer['number']}{every}{failed} at {timer['due'].isoformat(timespec='seconds')}"
+
+
+@objects.command(cls=ClusterCommand)
+@directory_argument
+@timeout_option
+@json_option
+@passphrase_option
+def failures(directory: Path, timeout: float, as_json: bool) -> None:
+    """List failed timers, and indexes that are not built. This needs an administrator's or an auditor's key.
+
+    \b
+    Example:  quorate objects failures shop
+
+    Exit codes: 0 listed; 1 the request was refused or timed out; 2 DIRECTORY is wrong.
+    """
+    failed = _send(directory, timeout, as_json, _call("", "", FAILED_TIMERS.name, {}))
+    indexes = _send(directory, timeout, as_json, _call("", "", UNFINISHED_INDEXES.name, {}))
+    for timer in failed["timers"]:
+        answer = decode_answer(written) if (written := timer.pop("answer")) else None
+        timer["error"] = describe_error(answer) if isinstance(answer, RaisedWithFrames) else None
+    if as_json:
+        print_json(as_json_value({"timers": failed["timers"], "timer_count": failed["count"], "indexes": indexes}))
+        return
+    for timer in failed["timers"]:
+        say(printable(f"{timer['class']}.{timer['method']} of {timer['name']!r}: {_describe_timer(timer)}"))
+        if error := timer["error"]:
+            places = (f"{frame['module']}, line {frame['line']}" for frame in error["traceback"][-1:])
+            say(printable(f"  {': '.join([*places, error['message']])}"))
+    say(f"failed timers: {failed['count']:,}")
+    for index in indexes:
+        say(printable(f"the index {index['index']} of {index['name']!r} {index['state'].partition(':')[0]}"))
+        for keys in index["keys"]:
+            say(f"  keys: {', '.join(map(as_text, keys))}")
+
+
+@objects.command(cls=ClusterCommand)
+@directory_argument
+@click.option("--timer", "numbers", multiple=True, type=int, help="Only the timer with this number. Repeatable.")
+@timeout_option
+@json_option
+@passphrase_option
+def retry(directory: Path, numbers: Sequence[int], timeout: float, as_json: bool) -> None:
+    """Run the failed timers again. A repeating timer has gone on, so its failure is only forgotten.
+
+    \b
+    Example:  quorate objects retry shop --timer 17
+
+    Exit codes: 0 they are due; 1 there is no such timer, or the request was refused or timed out; 2 DIRECTORY is wrong.
+    """
+    _send(directory, timeout, as_json, _call("", "", RETRY_TIMERS.name, {"numbers": list(numbers)}))
+    if as_json:
+        print_json({"due": list(numbers) or "all"})
+    else:
+        say("they are due now; `quorate objects failures` lists those that fail again")
+
+
+@objects.command(cls=ClusterCommand)
+@directory_argument
+@click.option("--timer", "numbers", multiple=True, required=True, type=int, help="A timer's number. Repeatable.")
+@click.option("--yes", is_flag=True, help="Go on without asking.")
+@timeout_option
+@json_option
+@passphrase_option
+def discard(directory: Path, numbers: Sequence[int], yes: bool, timeout: float, as_json: bool) -> None:
+    """Remove failed timers, so that they never run. Of a repeating timer that has raised, remove only the failure.
+
+    \b
+    Example:  quorate objects discard shop --timer 17
+
+    Exit codes: 0 removed; 1 there is no such timer, or it was declined, refused or timed out; 2 DIRECTORY is wrong.
+    """
+    Terminal(as_json, yes).confirm(f"Discard {counted(len(numbers), 'timer')} for good?")
+    _send(directory, timeout, as_json, _call("", "", DISCARD_TIMERS.name, {"numbers": list(numbers)}))
+    if as_json:
+        print_json({"discarded": list(numbers)})
+    else:
+        say(f"discarded {counted(len(numbers), 'timer')}")
 
 
 @objects.command(cls=ClusterCommand)

@@ -56,7 +56,9 @@ if TYPE_CHECKING:
     # `quorate.objects` is large, and gateways and most commands never use it. The methods that do import it.
     from quorate_native import ForReads, ForRequests, Mailbox
 
+    from quorate.client.tails import Tail
     from quorate.client.watches import AsyncWatch
+    from quorate.objects.containers import Cursor
     from quorate.objects.proxy.opened import Pending
 
 _Class = TypeVar("_Class")
@@ -236,6 +238,19 @@ class AsyncClient:
         from quorate.client.watches import AsyncWatch
 
         return AsyncWatch(watched, timeout, self.next_answer)
+
+    def tail(
+        self,
+        method: Callable[..., tuple[_Result, Cursor]],
+        cursor: Cursor | None,
+        /,
+        *arguments: Any,
+        timeout: float | None = None,
+    ) -> Tail[_Result]:
+        """Like `Client.tail`, for `async for`."""
+        from quorate.client.tails import Tail
+
+        return Tail(lambda call: self.watch(call, timeout=timeout), method, cursor, arguments)
 
     async def next_answer(self, operation: bytes, known: bytes | None) -> bytes:
         """Wait until the result of the read-only *operation* differs from *known*, and return it. No timeout."""

@@ -20,12 +20,14 @@ from weakref import WeakSet
 from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS
 from quorate.client.client_thread import ClientThread, Job, Work
 from quorate.client.from_folder import connect
+from quorate.client.tails import Tail
 from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, seconds_to_send, timeout_of
 from quorate.client.waiting import CLOSED, ClientLimits, Operation, bytes_of
 from quorate.client.watches import Watch
 from quorate.errors import RequestFailed
 from quorate.host.service_import import connecting
 from quorate.host.thread_bridge import real_reentrant_lock, refuse_at_exit
+from quorate.objects.containers import Cursor
 from quorate.objects.declaration.builtin_methods import NAMES
 from quorate.objects.proxy.opened import Pending, call_of_all, deletion, open_object, perform
 from quorate.proofs.receipt import Receipt
@@ -142,6 +144,21 @@ class Client:
         Example: `for account in cluster.watch(alice): print(account.balance)`
         """
         return Watch(watched, timeout, self._next_answer)
+
+    def tail(
+        self,
+        method: Callable[..., tuple[_Result, Cursor]],
+        cursor: Cursor | None,
+        /,
+        *arguments: Any,
+        timeout: float | None = None,
+    ) -> Tail[_Result]:
+        """Return an iterator over the pages of a `Log` after *cursor*, each with its cursor. At the end it waits, like
+        `watch`. *method* is marked with `quorate.reads`, takes a cursor and *arguments*, and returns `Log.since`.
+
+        Example: `for changes, cursor in cluster.tail(stock.changes_since, cursor): store(changes, cursor)`
+        """
+        return Tail(lambda call: self.watch(call, timeout=timeout), method, cursor, arguments)
 
     def _next_answer(self, operation: bytes, known: bytes | None) -> Job[bytes]:
         return self._begin(lambda client: client.next_answer(operation, known))

@@ -10,12 +10,12 @@ from typing import Final
 
 WATCH: Final = 10_000_000
 """A lease is checked within this time before it expires, to detect an outage that ends too late for a renewal."""
-_OUTAGE: Final = 5_000_000
+OUTAGE: Final = 5_000_000
 _GRACE: Final = 30_000_000
 
 
 def after_check(ends: int, had_grace: bool, due: int, now: int) -> tuple[int, bool]:
     """Return a lease's expiry and whether it has had its grace period, if the check that was *due* runs *now*."""
-    if now - due >= _OUTAGE and not had_grace:
+    if now - due >= OUTAGE and not had_grace:
         return max(ends, now + _GRACE), True
     return ends, had_grace

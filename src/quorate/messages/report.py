@@ -222,6 +222,10 @@ class Report(Struct, frozen=True, kw_only=True):
     """The release of each distribution that the classes import, by name."""
     suspended_timers: list[str] = []
     """Some of the methods whose timers wait for another version of the classes."""
+    failed_timers: list[tuple[str, str, Natural]] = []
+    """Some of the methods whose timers have failed, each with the name of the exception and their number."""
+    unfinished_indexes: list[tuple[str, str]] = []
+    """Some of the indexes that answer no query, each with its progress or its obstacle."""
     suspended_calls: list[str] = []
     """Some of the methods that are suspended for a key, each with the key's name and the end."""
     dropped_calls: dict[str, Natural] | None = None

@@ -63,7 +63,8 @@ def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
         problems += who_lacks_format([replica for replica in replicas if replica.reachable], present)
     for apart, text in clocks(replicas):
         (problems if apart > 1000 * terms.clock_skew_ms else notes).append(text)
-    problems += suspended_timers(replicas, terms.quorums)
+    problems += background_failures(replicas, terms.quorums)
+    notes += [text for text, is_building in _unfinished_indexes(replicas, terms.quorums) if is_building]
     notes += [*bad_calls(replicas, terms.quorums), *full_access_table(replicas, terms.quorums)]
     notes += [text for _, text in agreed_time(replicas, terms.quorums)]
     notes += [*certificates(replicas), *_versions(replicas, terms.quorums), *full_clients(replicas, terms.quorums)]
@@ -226,8 +227,25 @@ def full_clients(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]
         )
 
 
-def suspended_timers(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
-    """Yield a problem for each method whose timers are suspended at f + 1 or more replicas."""
+def _unfinished_indexes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[tuple[str, bool]]:
+    """Describe each index that f + 1 replicas have not built, and say whether its build goes on. Their progress may
+    differ, so the text is that of the median."""
+    for title in confirmed([[title for title, _ in replica.unfinished_indexes] for replica in replicas], quorums):
+        told = (dict(replica.unfinished_indexes).get(title) for replica in replicas)
+        why = median_low(filter(None, told))
+        yield f"the index `{title}` {why}", why.startswith("is being built")
+
+
+def background_failures(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
+    """Yield a problem for each method whose timers have failed, and for each index that cannot be built, at f + 1 or
+    more replicas."""
+    failures = ([f"`{name}` has failed with {error}" for name, error, _ in one.failed_timers] for one in replicas)
+    for text in confirmed(list(failures), quorums):
+        yield (
+            f"a timer of {text}: `quorate objects failures DIR` says more. Correct the code and run `quorate upgrade "
+            "DIR MODULE`, or run `quorate objects retry DIR`"
+        )
+    yield from (text for text, is_building in _unfinished_indexes(replicas, quorums) if not is_building)
     for name in confirmed([replica.suspended_timers for replica in replicas], quorums):
         yield (
             f"the timers of `{name}` are suspended, as one was dropped or skipped: "

@@ -12,6 +12,7 @@ from uuid import UUID
 
 import msgspec
 
+from quorate import features
 from quorate.core.ports import Context
 
 _Class = TypeVar("_Class")
@@ -38,8 +39,8 @@ class Host(Protocol):
     def name_of(self, instance: object) -> str:
         """The name of an object."""
 
-    def set_timer(self, due: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
-        """Schedule a method call for the agreed time *due*, and return the timer's number."""
+    def set_timer(self, due: int, period: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
+        """Schedule a method call for the agreed time *due* and each *period* after it. Return the timer's number."""
 
     def cancel_timer(self, number: int) -> bool:
         """Cancel a timer, and return whether it was pending."""
@@ -57,7 +58,7 @@ class _PretendedHost:
     def name_of(self, instance: object) -> str:
         return next((name for (_, name), one in self._objects.items() if one is instance), "")
 
-    def set_timer(self, due: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
+    def set_timer(self, due: int, period: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
         self._timers.append(True)
         return len(self._timers)
 
@@ -168,6 +169,12 @@ def time_offset() -> timedelta:
 def has_feature(feature: int) -> bool:
     """Whether the current state format has a feature of `quorate.features`. Always true outside a cluster."""
     return _present is None or _present.context.state_format >= feature
+
+
+def require_feature(feature: int, what: str) -> None:
+    """Raise NotImplementedError unless the current state format has a feature."""
+    if not has_feature(feature):
+        raise NotImplementedError(f"{what} need format {feature} of the replicated state: run `quorate upgrade`")
 
 
 def needs_call_context(make: Callable[[], object]) -> bool:
@@ -302,7 +309,7 @@ def call_at(
     if not isinstance(when, datetime) or when.utcoffset() is None:
         raise TypeError("the time of a timer is a datetime with a time zone, as `quorate.now()` gives it")
     due = (when - _BEGINNING) // timedelta(microseconds=1)
-    return _ask("call_at").host.set_timer(due, method, arguments, named)
+    return _ask("call_at").host.set_timer(due, 0, method, arguments, named)
 
 
 def call_later(
@@ -320,8 +327,28 @@ def call_later(
     return call_at(_ask("call_later").now() + span, method, *arguments, **named)
 
 
+def call_every(
+    interval: float | timedelta,
+    method: Callable[_Parameters, Any],
+    /,
+    *arguments: _Parameters.args,
+    **named: _Parameters.kwargs,
+) -> int:
+    """Set a timer like `call_later` that repeats at each *interval* from now, until `cancel_call`. It does not drift,
+    runs once after an outage, and goes on if *method* raises. Returns the timer's number.
+
+    Example: `self.timer = quorate.call_every(timedelta(hours=1), self._settle)`
+    """
+    present = _ask("call_every")
+    period = (interval if isinstance(interval, timedelta) else timedelta(seconds=interval)) // timedelta(microseconds=1)
+    if period <= 0:
+        raise ValueError("the interval of a repeating timer must be positive")
+    require_feature(features.KEPT_TIMERS, "repeating timers")
+    return present.host.set_timer(present.context.time + period, period, method, arguments, named)
+
+
 def cancel_call(timer: int) -> bool:
-    """Cancel a timer, inside a replicated method. Returns False if it has run or was cancelled before.
+    """Cancel a timer, inside a replicated method. Returns False if it has ended or was cancelled before.
 
     Example: `quorate.cancel_call(self.timer)`"""
     return _ask("cancel_call").host.cancel_timer(timer)

@@ -1,14 +1,15 @@
 """Marks the exceptions that come from reading or migrating data of an earlier version.
 
 Such an exception ends the whole call, whoever catches it. A `KeyError` of a migration would otherwise pass for a
-missing entry, which the method then overwrites. A timer whose method raises is dropped, but one that fails on such data
-is tried again, because a corrected version can read it. A note on the exception tells the caller.
+missing entry, which the method then overwrites. A note on the exception tells the caller.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Final, ParamSpec, TypeVar
+
+from quorate.errors import IndexNotReady
 
 _Parameters = ParamSpec("_Parameters")
 _Result = TypeVar("_Result")
@@ -32,6 +33,14 @@ def fail_call(error: Exception) -> None:
     mark_outdated(error)
     if _failures and _failures[-1] is None:
         _failures[-1] = error
+
+
+def index_not_ready(why: str) -> IndexNotReady:
+    """Return the error for a call that needs an index too early. The call fails even if it catches it."""
+    error = IndexNotReady(why)
+    vars(error)[OUTDATED] = True  # without the note that asks for a corrected class
+    fail_call(error)
+    return error
 
 
 def as_one_call(

@@ -17,6 +17,8 @@ GARBAGE: Final = b"\0garbage"
 
 ALIAS: Final = b"\xc1"
 """First byte of an alias, which is a second key for a Map entry. It is invalid msgpack, so no real key has it."""
+INDEXED: Final = ALIAS + ALIAS
+"""Follows the prefix of a Map in the rows of its indexes (`containers.index_trees`). No alias begins with it."""
 
 encode: Final = msgspec.msgpack.Encoder().encode
 
@@ -130,6 +132,8 @@ def sweep(rows: Rows, most: int) -> None:
             else:
                 entry = prefix + place
                 found = read_entry(rows.get(entry))
+                if rows.get(prefix + INDEXED + place) is not None:
+                    rows.put(prefix + INDEXED + place, None)
                 place = found.after
                 if found.alias is not None:
                     rows.put(prefix + found.alias, None)

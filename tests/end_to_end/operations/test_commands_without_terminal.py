@@ -25,6 +25,7 @@ GUARDED = {
     "member move": "--yes",
     "member remove": "--yes",
     "member replace": "--yes",
+    "objects discard": "--yes",
     "objects export": "--replace",
     "proposal approve": "--yes",
     "redis export": "--replace",
@@ -46,7 +47,8 @@ HARMLESS = """
     doctor, evidence export, evidence list, evidence verify, explore, files df, files ls, found, gateway http,
     gateway nfs, gateway redis, generals impossibility, generals om, generals quiz, generals search, generals sm,
     generals table, generals vector, history, join, lab, lab-replica, member cancel, member list, member prepare, mount,
-    objects list, objects show, play, primary, proposal list, proposal permit, proposal require, proposal withdraw,
+    objects failures, objects list, objects retry, objects show,
+    play, primary, proposal list, proposal permit, proposal require, proposal withdraw,
     receipt fingerprint, receipt verify, redis erasing, redis scripts, replica, rolling, settings, sim, stage, status,
     twins, verify, volume add, volume delegations, volume holders, volume list, volume quota, volume resize
 """
@@ -116,6 +118,7 @@ def with_classes(start):
     done("objects", "export", "shop", "shop.jsonl")
     done("objects", "call", "shop", "Tally", "one", "increment")
     yield "objects export shop shop.jsonl", 2, files_in("shop.jsonl")
+    yield "objects discard shop --timer 1", 1, asking("objects failures shop")
     for change in ("add shop", "remove shop 3", "replace shop 3", f"move shop 3 127.0.0.1:{free_ports(1)[0]}"):
         yield f"member {change}", 1, members
     Path("tally.py").write_text(TALLY.replace("count", "total"))

@@ -12,8 +12,7 @@ from sortedcontainers import SortedDict
 
 import quorate
 from quorate.core.ports import Context
-from quorate.objects.containers import btree, sorted_map
-from quorate.objects.storage import indexing
+from quorate.objects.containers import btree, index_trees, sorted_map
 
 PLAIN = "m: quorate.Map[int, int] = quorate.Map()"
 SORTED = PLAIN.replace("Map", "SortedMap")
@@ -245,7 +244,7 @@ def test_a_field_changes_from_a_map_and_back_and_leaves_no_rows(bank_of, last):
 def tick(monkeypatch):
     """Make a map of more than ten entries a large one."""
     monkeypatch.setattr(sorted_map, "INDEXED_PER_CALL_MAX", 10)
-    monkeypatch.setattr(indexing, "ENTRIES_PER_TICK", 5)
+    monkeypatch.setattr(index_trees, "ENTRIES_PER_STEP", 5)
     return lambda bank: bank.service.tick(Context(b"", bank.time, b"", 1))
 
 

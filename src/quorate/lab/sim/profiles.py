@@ -166,6 +166,12 @@ PROFILES: Final[dict[str, Profile]] = {
         ("crash", "pause", "cut"),
         service="quorate.lab.sim.order_book",
     ),
+    "indexes": Profile(
+        "a class with indexes, a cursor and a repeating timer that may fail; replicas are cut off, pause and crash",
+        ("room", "rough"),
+        ("crash", "pause", "cut"),
+        service="quorate.lab.sim.clearing",
+    ),
     "exile": Profile("one replica is cut off while views fail; others start again, and f die", plot=draw_exile),
     "crowd": Profile("a client takes all places, and lets replicas wait for a correct primary", plot=draw_crowd),
     "questions": Profile("a client floods replicas with READs; others want answers", plot=draw_questions),

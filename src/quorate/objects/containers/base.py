@@ -11,7 +11,7 @@ from copy import deepcopy
 from dataclasses import dataclass
 from functools import cached_property, partial
 from operator import is_
-from typing import Any, Final, Self
+from typing import Any, Final, NamedTuple, Self
 
 import msgspec
 
@@ -33,6 +33,20 @@ NEW: Final = (-1, 0)
 
 Migrated = dict[tuple[bytes, object], Entry]
 """Cache of the entries migrated during one call, by stored value and stamp."""
+
+
+class IndexDefinition(NamedTuple):
+    """A `quorate.Index` as one code version maintains it."""
+
+    name: str
+    """Made of the fields, so that renaming the declaration costs nothing."""
+    title: str
+    fields: tuple[str, ...]
+    is_unique: bool
+    signature: int
+    """A checksum that changes whenever a stored record could have another key. The index is then built anew."""
+    read: Callable[[Any], Any]
+    """Returns a record's field, or a tuple if there are several."""
 
 
 @dataclass(frozen=True)
@@ -73,6 +87,7 @@ class Contents:
     """Whether a `float` is refused for a `Decimal`."""
     on_load: Callable[[Contents, Entry], None] | None = None
     """Tells the checks of state format 6 of each entry that a call reads."""
+    indexes: tuple[IndexDefinition, ...] = ()
 
     @cached_property
     def stamp(self) -> tuple[int, int]:
@@ -156,7 +171,7 @@ class Contents:
         return codec.read(entry.value, self.scope, is_plain=True)
 
 
-_ANYTHING: Final = Contents("a container", ANY, ANY, OpenScope())
+ANYTHING: Final = Contents("a container", ANY, ANY, OpenScope())
 
 
 class Container:
@@ -169,7 +184,7 @@ class Container:
     """Whether decoded rows may be kept, because only this container changes them and it lives for one call."""
     _cached_head: Any = None
 
-    def __init__(self, rows: Rows | None = None, head_key: bytes = b"", contents: Contents = _ANYTHING) -> None:
+    def __init__(self, rows: Rows | None = None, head_key: bytes = b"", contents: Contents = ANYTHING) -> None:
         self._rows: Rows = MemoryRows() if rows is None else rows
         self._head_key = head_key
         self._contents = contents
@@ -249,6 +264,10 @@ class Container:
         self._rows.put(self._head_key, self._rows.get(self._head_key))
         successor.clear()
         return successor  # type: ignore[no-any-return]
+
+    def _drop(self) -> None:
+        """Remove all rows, as the object or the field is gone."""
+        raise NotImplementedError
 
     def _known(self, place: Any) -> Entry:
         raise NotImplementedError

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from quorate.objects.rows import Rows, encode
+from quorate.objects.values.order import is_incomparable
 
 FANOUT: Final = 48
 END: Final = b"\xff"
@@ -101,3 +102,15 @@ class BTree:
     def _put(self, number: int, node: _Node) -> None:
         self._nodes[number] = node if node.keys else _Node(True, [], [])
         self._rows.put(self.prefix + encode(number), encode(node) if node.keys else None)
+
+
+def remainder(low: bytes, high: bytes, last: bytes, reverse: bool) -> tuple[bytes, bytes]:
+    """Narrow a range of index keys to those that a scan visits after *last*."""
+    return (low, min(high, last)) if reverse else (max(low, last + b"\0"), high)
+
+
+def refuse_incomparable(key: Any, tree: BTree, title: str) -> None:
+    """Raise TypeError if Python could not compare a key or a bound with the keys in *tree*."""
+    if is_incomparable(key, tree.first):
+        remedy = "use their types, and a time zone only if they have one"
+        raise TypeError(f"a key or bound cannot be compared with the keys of {title}: {remedy}")

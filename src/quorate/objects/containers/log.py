@@ -1,6 +1,6 @@
 """`quorate.Log`. Its items have consecutive numbers:
 
-HEAD               [first number, the number after the last, PREFIX]
+HEAD               [first number, the number after the last, PREFIX, time of the first item, reorderings]
 PREFIX + number    the item
 """
 
@@ -17,13 +17,18 @@ from collections.abc import (
     Iterator,
     MutableSequence,
 )
+from hashlib import sha256
 from reprlib import recursive_repr
 from types import FrameType
 from typing import Any, Final, Generic, Self, SupportsIndex, TypeVar, overload
 
 import msgspec
+from msgspec.structs import astuple, replace
 
+from quorate import features
+from quorate.objects.call_context import current_call_context, has_feature, next_token, require_feature
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
+from quorate.objects.containers.cursors import Cursor, Position, resume
 from quorate.objects.rows import Entry, encode, new_prefix, read_entry
 from quorate.objects.values.forms import Form, add_form
 
@@ -38,6 +43,10 @@ class _Ends(msgspec.Struct, array_like=True):
     end: int = 0
     prefix: bytes | None = None
     """Key prefix of the items. None means the head's own key, as in state format 2."""
+    created: int = 0
+    reorderings: int = 0
+    """How often items were moved, or removed elsewhere than at the front. Before state format 7 the row ends at
+    `prefix`, and an empty log has none."""
 
 
 _read_ends: Final = msgspec.msgpack.Decoder(_Ends).decode
@@ -57,12 +66,33 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
     def append(self, item: _Item) -> None:
         """Add an item at the end."""
         ends = self._ends()
-        if ends.first == ends.end:
-            ends.prefix = new_prefix(self._rows)
+        if not ends.end:
+            call_context = current_call_context()
+            ends.prefix, ends.created = new_prefix(self._rows), call_context.context.time if call_context else 0
         ends.end += 1
-        self._rows.put(self._head_key, encode(ends))
+        self._put_ends(ends)
         self._rows.put(self._prefix(ends) + encode(ends.end - 1), _MARK + encode(Entry(UNWRITTEN, stamp=NEW)))
         self._assign(ends.end - 1, item)
+
+    def since(self, cursor: Cursor | None, limit: int = 100) -> tuple[list[_Item], Cursor]:
+        """Return up to *limit* items after *cursor*, and the cursor after them. None is before the first item that the
+        log ever had. `Client.tail` takes a method that returns this.
+
+        Raises `CursorExpired` if items after *cursor* are gone, the order has changed, the object was deleted, or the
+        cluster was restored. An item that is changed in place is not returned again.
+
+        Example: `return self.changes.since(cursor)`
+        """
+        if limit < 1:
+            raise ValueError("the limit must be positive")
+        start, end = self._position(0), self._ends().end
+        first = resume(cursor, start, end, self._contents.title)
+        places = range(first, min(first + limit, end))
+        return [self._value(place) for place in places], start._replace(number=places.stop).cursor()
+
+    def cursor(self, index: int | None = None) -> Cursor:
+        """Return the cursor before the item at *index*, or by default after the last item."""
+        return self._position(len(self) if index is None else len(range(len(self))[:index])).cursor()
 
     def popleft(self) -> _Item:
         """Remove the first item and return it. Raises IndexError if there is none."""
@@ -105,6 +135,14 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
         ends = self._ends()
         if ends.first < ends.end:
             self._discard(self._prefix(ends), ends.first, ends.end)
+            if has_feature(features.CURSORS):
+                self._put_ends(replace(ends, first=ends.end))
+
+    def reverse(self) -> None:
+        """As `list.reverse`."""
+        super().reverse()
+        if len(self) > 1:
+            self._note_reordering()
 
     def copy(self) -> list[_Item]:
         """A `list` of all items."""
@@ -134,6 +172,8 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
             raise ValueError(f"attempt to assign sequence of size {len(items)} to extended slice of size {len(places)}")
         for place, one in zip(places, items, strict=True):
             self._assign(place, one)
+        if places:
+            self._note_reordering()
 
     def __delitem__(self, index: SupportsIndex | slice) -> None:
         places = self._places()
@@ -207,6 +247,8 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
             index -= 1
 
     def _replace_from(self, index: int, items: list[Any]) -> None:
+        if index < len(self):
+            self._note_reordering()
         self._keep(self._places()[:index])
         self.extend(items)
 
@@ -219,7 +261,30 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
         for place in (*range(ends.first, places.start), *range(places.stop, ends.end)):
             self._forget(place)
             self._rows.put(self._prefix(ends) + encode(place), None)
-        self._rows.put(self._head_key, encode(_Ends(places.start, places.stop, ends.prefix)))
+        self._put_ends(replace(ends, first=places.start, end=places.stop))
+
+    def _successor(self) -> Self:
+        if self:
+            self._note_reordering()
+        return super()._successor()
+
+    def _drop(self) -> None:
+        self.clear()
+        if self._ends().end:
+            self._rows.put(self._head_key, None)
+
+    def _note_reordering(self) -> None:
+        if has_feature(features.CURSORS):
+            self._put_ends(replace(ends := self._ends(), reorderings=ends.reorderings + 1))
+
+    def _position(self, index: int) -> Position:
+        require_feature(features.CURSORS, "cursors")
+        ends = self._ends()
+        log = int.from_bytes(sha256(encode((ends.prefix, ends.created))).digest()[:8]) if ends.end else 0
+        return Position(next_token(0) - 1, log, ends.reorderings, ends.first + index)
+
+    def _put_ends(self, ends: _Ends) -> None:
+        self._rows.put(self._head_key, encode(ends if has_feature(features.CURSORS) else astuple(ends)[:3]))
 
     def _page(self, cursor: str | None, count: int) -> tuple[list[tuple[Any, Any]], str | None]:
         """Return a page of (index, item) pairs for `objects.engine.inspection`, and the next cursor, or None at the

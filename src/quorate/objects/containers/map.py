@@ -16,20 +16,22 @@ from collections.abc import (
     Mapping,
     MappingView,
     MutableMapping,
+    Sized,
     ValuesView,
 )
 from contextlib import suppress
 from enum import Enum
 from reprlib import recursive_repr
 from types import MappingProxyType
-from typing import Any, Final, Generic, Self, TypeVar, cast
+from typing import Any, Final, Generic, Protocol, Self, TypeVar, cast
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from quorate import features
 from quorate.objects.call_context import has_feature
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
+from quorate.objects.containers.index_trees import Indexes
 from quorate.objects.rows import ALIAS, Entry, Rows, discard, encode, new_prefix, read_entry
 from quorate.objects.values import codec
 from quorate.objects.values.floats import refuse_floats
@@ -55,6 +57,8 @@ class _Head(msgspec.Struct, array_like=True):
     """Checksums of the class definitions that the encoded keys depend on (`keys.marks_of`)."""
     index: tuple[bytes, int, bytes | None] | None = None
     """A `SortedMap`'s index: its key prefix, its allocated nodes, and the newest place it lacks. The row omits None."""
+    has_indexes: bool = False
+    """Whether the rows of `index_trees` exist. The row omits False."""
 
 
 _read_head: Final = msgspec.msgpack.Decoder(_Head).decode
@@ -66,12 +70,23 @@ def has_index(rows: Rows, head_key: bytes) -> bool:
     return index is not None and index[2] is None
 
 
+class Build(Sized, Protocol):
+    """An index that lacks some of its map's entries."""
+
+    def _is_small(self) -> bool:
+        """Whether a call completes it by itself."""
+
+    def _extend_index(self, most: int) -> None:
+        """Index up to *most* entries."""
+
+
 class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
     """A field that is used like a `dict`. It stores each entry by itself, so it may be large.
 
     Example: `prices: quorate.Map[str, int] = quorate.Map()`"""
 
     _keeps_index = False
+    _cached_indexes: Indexes | None = None
 
     def __init__(self, values: Mapping[_Key, _Value] | Iterable[tuple[_Key, _Value]] = (), **named: _Value) -> None:
         super().__init__()
@@ -152,7 +167,14 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         head = self._head()
         if head.first is not None:
             self._discard_index(head)
+            self._drop_indexes()
             self._discard(self._prefix(head), head.first)
+
+    def flush(self, owners: codec.Owners | None = None, *, only_changes: bool = False) -> None:
+        """Write back what a call has changed, and index it. Quorate calls this at the end of each call."""
+        super().flush(owners, only_changes=only_changes)
+        if self._cached_indexes is not None:
+            self._cached_indexes.end_call()
 
     def copy(self) -> dict[_Key, _Value]:
         """A `dict` of all entries."""
@@ -279,7 +301,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         if contents.key_check is not None and not contents.key_check.passes(key):
             contents.key_check.enforce(key)
         if head.last is None:
-            head.first, head.prefix = place, new_prefix(self._rows)
+            head.first, head.prefix, head.has_indexes = place, new_prefix(self._rows), bool(contents.indexes)
+            self._cached_indexes = Indexes(self, head.prefix, is_new=True) if contents.indexes else None
         self._link(head, head.last, after=place)
         entry = Entry(
             UNWRITTEN, head.last, None, NEW, written, _alias_of(key, place) if contents.key is VARIABLE else None
@@ -295,6 +318,10 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return entry
 
     def _remove(self, place: bytes, entry: Entry) -> None:
+        if (indexes := self._indexes()) is not None:
+            indexes.before_removal(place, entry)
+            if len(self) == 1:
+                self._drop_indexes()
         head = replace(self._head())
         self._link(head, entry.before, after=entry.after)
         self._link(head, entry.after, before=entry.before)
@@ -347,7 +374,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         if head.index is not None and not self._keeps_index:  # the field was a SortedMap
             self._discard_index(head)
             head.index = None
-        row = head if head.index else (head.count, head.first, head.last, head.prefix, head.classes)
+        row = head if head.has_indexes else astuple(head)[: 6 if head.index else 5]
         self._rows.put(self._head_key, encode(row) if head.count else None)
         if self._may_cache:
             self._cached_head = head if head.count else None
@@ -355,6 +382,26 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
     def _discard_index(self, head: _Head) -> None:
         if head.index is not None:
             discard(self._rows, head.index[0], 0, head.index[1])
+
+    def _drop(self) -> None:
+        self.clear()
+
+    def _indexes(self) -> Indexes | None:
+        """Return the indexes that are declared or stored, or None if there are none or the map is empty."""
+        head = self._head()
+        if self._cached_indexes is None and (head.has_indexes or (self._contents.indexes and head.count)):
+            self._cached_indexes = Indexes(self, self._prefix(head))
+        return self._cached_indexes
+
+    def _drop_indexes(self) -> None:
+        if (indexes := self._indexes()) is not None:
+            indexes.drop()
+            self._cached_indexes = None
+
+    def _builds(self) -> list[Build]:
+        """Return the indexes that are incomplete."""
+        indexes = self._indexes() if self._contents.indexes else None
+        return [] if indexes is None else [one for one in indexes.trees.values() if one.state.unindexed is not None]
 
     def _prefix(self, head: _Head) -> bytes:
         return head.prefix or self._head_key
@@ -369,7 +416,10 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return entry
 
     def _put(self, place: bytes, entry: Entry) -> None:
-        self._rows.put((self._head().prefix or self._head_key) + place, encode(entry))
+        head = self._head()
+        if (head.has_indexes or self._contents.indexes) and (indexes := self._indexes()) is not None:
+            indexes.before_write(place, entry)
+        self._rows.put((head.prefix or self._head_key) + place, encode(entry))
 
 
 def _as_dict(other: Any) -> dict[Any, Any]:

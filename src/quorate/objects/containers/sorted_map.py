@@ -18,16 +18,15 @@ from typing import Any, Final, TypeVar
 from msgspec.structs import replace
 
 from quorate import features
-from quorate.errors import IndexNotReady
 from quorate.objects.call_context import has_feature
-from quorate.objects.containers.btree import END, FANOUT, BTree
-from quorate.objects.containers.map import Map
-from quorate.objects.outdated import OUTDATED, fail_call
+from quorate.objects.containers.btree import END, FANOUT, BTree, refuse_incomparable, remainder
+from quorate.objects.containers.map import Build, Map
+from quorate.objects.outdated import index_not_ready
 from quorate.objects.rows import Entry, new_prefix
 from quorate.objects.values.display import alternatives, item_types
 from quorate.objects.values.forms import FORMS, add_form, paired
 from quorate.objects.values.hints import Collection, Record, Scalar, Type
-from quorate.objects.values.order import SORTABLE, incomparable_spans, is_incomparable, sort_key
+from quorate.objects.values.order import SORTABLE, incomparable_spans, sort_key
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
@@ -61,7 +60,7 @@ class SortedMap(Map[_Key, _Value]):
         low = b"" if start is None else self._bound(start)[0]
         high = END if stop is None else self._bound(stop)[0]
         if after is not None:
-            low, high = _remainder(low, high, self._bound(after)[1], reverse)
+            low, high = remainder(low, high, self._bound(after)[1], reverse)
         bounds = [one for one in (start, stop) if one is not None and has_feature(features.MIXED_RANGES)]
         found: list[tuple[bytes, int]] = []
         for span in _comparable_spans(low, high, bounds)[:: -1 if reverse else 1]:
@@ -99,6 +98,9 @@ class SortedMap(Map[_Key, _Value]):
                 raise TypeError(f"{problem}: use their types, and a time zone only if they have one") from None
         return position, whole
 
+    def _builds(self) -> list[Build]:
+        return [*([self] if self._unindexed() is not None else []), *super()._builds()]
+
     def _item(self, place: bytes) -> tuple[Any, Any]:
         entry = self._known(place)
         return self._key(place, entry), self._value(place, entry)
@@ -115,7 +117,7 @@ class SortedMap(Map[_Key, _Value]):
                 yield key[offset:], self._known(key[offset:])
                 if len(self) != count or self._head().last != last:
                     raise RuntimeError("dictionary keys changed during iteration")
-            low, high = _remainder(low, high, batch[-1][0], is_backwards)
+            low, high = remainder(low, high, batch[-1][0], is_backwards)
 
     def _page(self, cursor: str | None, count: int) -> tuple[list[tuple[Any, Any]], str | None]:
         if cursor is not None and not re.fullmatch("([0-9a-f]{2})+", cursor):
@@ -167,10 +169,7 @@ class SortedMap(Map[_Key, _Value]):
             return self._index()
         if not self._is_small():
             self._index_item(place, self._key(place, self._known(place)))  # raises if this key has stopped the ticks
-            error = IndexNotReady(f"the {len(self):,} entries of {self._contents.title} are being indexed: retry later")
-            vars(error)[OUTDATED] = True  # without the note that asks for a corrected class
-            fail_call(error)
-            raise error
+            raise index_not_ready(f"the {len(self):,} entries of {self._contents.title} are being indexed: retry later")
         self._extend_index(len(self))
         return self._index()
 
@@ -191,13 +190,6 @@ class SortedMap(Map[_Key, _Value]):
             self._put_head(replace(head, index=stored))
 
 
-def refuse_incomparable(key: Any, tree: BTree, title: str) -> None:
-    """Raise TypeError if Python could not compare a key or a bound with the keys in *tree*."""
-    if is_incomparable(key, tree.first):
-        remedy = "use their types, and a time zone only if they have one"
-        raise TypeError(f"a key or bound cannot be compared with the keys of {title}: {remedy}")
-
-
 def _filled(cls: type[SortedMap[Any, Any]], items: Iterable[tuple[Any, Any]]) -> SortedMap[Any, Any]:
     """Copy a map, which may have mixed keys from before state format 7."""
     made = cls()
@@ -205,11 +197,6 @@ def _filled(cls: type[SortedMap[Any, Any]], items: Iterable[tuple[Any, Any]]) ->
     made.update(items)
     del made._allows_mixed_keys
     return made
-
-
-def _remainder(low: bytes, high: bytes, last: bytes, reverse: bool) -> tuple[bytes, bytes]:
-    """Narrow a range of index keys to those that a scan visits after *last*."""
-    return (low, min(high, last)) if reverse else (max(low, last + b"\0"), high)
 
 
 def _comparable_spans(low: bytes, high: bytes, bounds: list[Any]) -> list[tuple[bytes, bytes]]:

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from quorate import features
 from quorate.locks import lease_grace
-from quorate.objects.call_context import call_at, cancel_call, current_call_context, next_token, now
+from quorate.objects.call_context import call_at, cancel_call, current_call_context, has_feature, next_token, now
 from quorate.objects.coordination.lock_queues import Queued, row_of
 from quorate.objects.rows import Rows, encode
 from quorate.objects.storage import timers
@@ -27,6 +27,8 @@ def call_at_expiry(until: datetime, method: Callable[..., None], *arguments: Any
     (rows, time), check = stored, until - timedelta(microseconds=lease_grace.WATCH)
     number = call_at(check if check > now() else until, method, *arguments)
     timers.mark_lease(rows, number, time + (until - now()) // timedelta(microseconds=1), alias)
+    if has_feature(features.TIMELY_LEASES):
+        timers.serve_first(rows, number)
     return number
 
 

@@ -113,4 +113,4 @@ def _update(lock: Queued, *, is_waiting: bool) -> None:
     if (due := waiters.next_expiry(queue)) is None:
         row.rows.put(row.key, None)
     else:
-        row.rows.put(row.key, encode((queue, host.set_timer(due - offset, lock._expire_waiters, (), {}))))
+        row.rows.put(row.key, encode((queue, host.set_timer(due - offset, 0, lock._expire_waiters, (), {}))))

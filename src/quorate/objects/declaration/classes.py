@@ -40,6 +40,7 @@ from warnings import warn
 from quorate import features
 from quorate.objects.call_context import has_feature, hash_of, needs_call_context, pretend
 from quorate.objects.containers import Log, Map, SortedMap
+from quorate.objects.containers.base import IndexDefinition
 from quorate.objects.declaration.fingerprints import (
     LABEL,
     computation_of,
@@ -50,6 +51,7 @@ from quorate.objects.declaration.fingerprints import (
     name_of_migration,
     names_of_quorate,
 )
+from quorate.objects.declaration.indexes import indexes_of
 from quorate.objects.declaration.inherited_migrations import Link, chains_of
 from quorate.objects.declaration.methods import READS, Method
 from quorate.objects.determinism.listed_sets import unsorted_dump, unsorted_loop
@@ -261,6 +263,16 @@ class ClassInfo:
         return [name for name, cls in self.containers.items() if cls is SortedMap]
 
     @cached_property
+    def indexes(self) -> dict[str, list[IndexDefinition]]:
+        """The `Index` declarations, by the name of their map."""
+        return indexes_of(self.cls, self.types, self.containers)
+
+    @cached_property
+    def indexed_maps(self) -> list[str]:
+        """The names of the `SortedMap` fields, and of the maps with an `Index`."""
+        return list(dict.fromkeys((*self.sorted_maps, *self.indexes)))
+
+    @cached_property
     def tokens(self) -> tuple[str, ...]:
         """Names of the `Token` fields."""
         return tuple(name for name, hint in self.hints.items() if _OUTLASTS in get_args(hint))
@@ -412,7 +424,7 @@ class ClassInfo:
             self.code_of_migrations,
             self.used_by_migrations,
             self.upgrades_without_result,
-            self.containers,
+            self.indexed_maps,
             self.unimported,
             self.unannotated,
             self.unsorted_loop,

@@ -35,6 +35,13 @@ def refuse_unless_open(
         raise LookupError(f"with multi_party, {stored.info.name} has no {method.name}: call its public methods")
 
 
+def refuse_unless_auditing(authority: Authority, context: Context) -> None:
+    """Raise PermissionError unless the client is an administrator or an auditor."""
+    if not context.is_administrator and not authority.is_auditor(context.client):
+        _ = context.sequence_number  # a query does not know the client's role, so it is ordered instead
+        raise PermissionError("only an administrator may see what an object stores")
+
+
 def _refuse_if_kept(registry: ClassRegistry, info: ClassInfo, name: str) -> None:
     for prefix, keeper in registry.kept.get(info.full_name, {}).items():
         if name.startswith(prefix):

@@ -20,7 +20,7 @@ from quorate.objects.engine.losses import losses_of_upgrade
 from quorate.objects.engine.permissions import names_caller
 from quorate.objects.rows import ChangedRows
 from quorate.objects.schema.migrations import CATALOGUE, Catalogue, read_catalogue, updated, write_catalogue
-from quorate.objects.storage import timers
+from quorate.objects.storage import indexing, timers
 from quorate.objects.wire.calls import (
     Call,
 )
@@ -171,6 +171,8 @@ class ActiveVersion:
                 return None  # its approval still stands, but must not resume timers that crashed the replicas
             rows.put(CATALOGUE, write_catalogue(catalogue))
             timers.resume_all(rows)
+            if context.state_format >= features.INDEXES:
+                indexing.visit_all(after.classes, rows)
             authority.lift_penalties()
         rows.put(VERSION_KEY, arguments[0])
         self.switched_at = context.sequence_number

@@ -83,8 +83,8 @@ class Entries:
         self.containers: Final[dict[str, Container]] = {}
         for name in stored.info.containers:
             fields[name] = self.containers[name] = stored.container(self.rows, key, name)
-        for name in stored.info.sorted_maps:
-            if fields[name]._unindexed() is not None:
+        for name in stored.info.indexed_maps:
+            if fields[name]._builds():
                 raise _NeedsPython
 
 

@@ -14,6 +14,7 @@ from quorate.objects.engine.inspection import (
     SHOW,
 )
 from quorate.objects.engine.json_calls import JsonMethod
+from quorate.objects.engine.maintenance import MAINTENANCE
 from quorate.objects.storage.stored import StoredClass
 from quorate.objects.wire.calls import JSON_SUFFIX, Call
 
@@ -26,6 +27,8 @@ def method_of(registry: ClassRegistry, call: Call, state_format: int) -> tuple[S
         return registry.classes[min(registry.classes)], OF_NO_CLASS[call.method]  # any class will do
     if call.method == SCHEMAS.name and state_format >= features.JSON_CALLS:
         return registry.classes[min(registry.classes)], SCHEMAS
+    if call.method in MAINTENANCE and state_format >= features.KEPT_TIMERS:
+        return registry.classes[min(registry.classes)], MAINTENANCE[call.method]
     stored = registry.named(call.kind)
     if call.method == WAIT.name and has_queue(stored.info, state_format):
         return stored, WAIT

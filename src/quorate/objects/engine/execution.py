@@ -28,7 +28,7 @@ from quorate.objects.declaration.builtin_methods import DELETE, EVERY, FIELDS, H
 from quorate.objects.declaration.classes import unassigned
 from quorate.objects.declaration.enforcement import unchanged_fields
 from quorate.objects.declaration.methods import Method
-from quorate.objects.engine.access import refuse_unless_open, why_not_deletable
+from quorate.objects.engine.access import refuse_unless_auditing, refuse_unless_open, why_not_deletable
 from quorate.objects.engine.arguments import read_arguments
 from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.dispatch import method_of
@@ -43,6 +43,7 @@ from quorate.objects.engine.inspection import (
     show_object,
 )
 from quorate.objects.engine.json_calls import JsonMethod
+from quorate.objects.engine.maintenance import Maintenance
 from quorate.objects.engine.outcomes import Caller
 from quorate.objects.engine.permissions import BuiltIn
 from quorate.objects.outdated import as_one_call, fail_call, mark_outdated
@@ -205,6 +206,10 @@ class Execution:
             return codec.write(describe_classes(self._registry, self._context.state_format))
         if method is READ_CATALOGUE:
             return describe_catalogue(self._registry, self._context.state_format)
+        if method.owner is Maintenance:
+            bound, _ = read_arguments(stored, method, call.arguments, self._context.state_format, has_types=has_types)
+            maintenance = Maintenance(self._registry, self._rows, self._service.authority, self._context)
+            return codec.write(method.run(maintenance, bound))
         refuse_unless_open(self._registry, stored, method, call, self._service.authority, self._context)
         self._tickets = {}
         arguments, result = stored.codecs_of(method) if has_types else NO_CODECS
@@ -246,9 +251,7 @@ class Execution:
         if call.method == FIELDS:
             self._refuse_unless_allowed(stored, call.name, "read")
             return as_one_call(self._fields, stored, call.name, has_types)
-        if not self._context.is_administrator and not self._service.authority.is_auditor(self._context.client):
-            _ = self._context.sequence_number  # a query does not know the client's role, so it is ordered instead
-            raise PermissionError("only an administrator may see what an object stores")
+        refuse_unless_auditing(self._service.authority, self._context)
         return show_object(stored, self._rows, call.name, bound["field"], bound["cursor"], bound["limit"])
 
     def fire(self, timer: Timer) -> None:
@@ -371,22 +374,30 @@ class Execution:
         return loaded
 
     def _up_to_date(self, stored: StoredClass, key: bytes, row: bytes) -> Loaded:
-        unindexed = indexing.unindexed(stored, self._rows, key) if stored.info.sorted_maps else []
-        small = [one for one in unindexed if one._is_small()]
-        if len(small) < len(unindexed) and (stored.name, key) not in indexing.queued(self._rows):
-            _ = self._context.sequence_number  # a query has none, and is ordered instead
-            self._service.index_later(stored.name, key)
+        has_small = self._queue_large_builds(stored, key)
         try:
             if stored.missed_by(row):
+                changes = self._changes
                 row = self._migrate(migrate, stored, key, row)
+                if stored.info.indexes:  # a map that it has filled is indexed at once, or a query would undo both
+                    self._migrate(partial(indexing.index_small_maps, most=self._changes - changes), stored, key, row)
             if stored.info.varying and not shapes_in(row).keys() >= set(stored.info.varying):
                 row = self._migrate(_with_defaults, stored, key, row)
-            if small:
+            if has_small:
                 self._migrate(indexing.index_small_maps, stored, key, row)
             return stored.load(self._rows, key, row)
         except Exception as error:
             fail_call(error)
             raise
+
+    def _queue_large_builds(self, stored: StoredClass, key: bytes) -> bool:
+        """Return whether there are small ones, which this call completes."""
+        builds = indexing.unindexed(stored, self._rows, key) if stored.info.indexed_maps else []
+        small = [one for one in builds if one._is_small()]
+        if len(small) < len(builds) and (stored.name, key) not in indexing.queued(self._rows):
+            _ = self._context.sequence_number  # a query has none, and is ordered instead
+            self._service.index_later(stored.name, key)
+        return bool(small)
 
     def _migrate(self, step: _Step, stored: StoredClass, key: bytes, row: bytes) -> bytes:
         _ = self._context.sequence_number  # a query has none, and is ordered instead: a migration runs once
@@ -475,7 +486,7 @@ class Execution:
             values, floor = stored.read(row).values, _TOKEN + stored.name.encode()
             rows.put(floor, max(rows.get(floor) or 0, *(values.get(field, 0) for field in stored.info.tokens)))
         for field in stored.history.containers:
-            stored.container(rows, key, field).clear()
+            stored.container(rows, key, field)._drop()
         rows.put(key, None)
         timers.remove_object(rows, key)
         rows.put(key + QUEUE, None)
@@ -532,8 +543,8 @@ class Execution:
         """The total number of microseconds by which the agreed time was set back."""
         return timers.time_offset(self._rows)
 
-    def set_timer(self, due: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
-        """Schedule a method call for the agreed time *due*, and return the timer's number."""
+    def set_timer(self, due: int, period: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
+        """Schedule a method call for the agreed time *due* and each *period* after it. Return the timer's number."""
         used, rows = self._used_as(getattr(method, "__self__", None)), self._rows
         stored = used.loaded.stored
         if getattr(stored.info.cls, method.__name__, None) is not method.__func__:
@@ -551,6 +562,8 @@ class Execution:
         own = timers.stamps_of(found, stored)
         stamps = {name: own[name] for name in bound if name in own}
         timer = Timer(stored.name, used.name, found.name, written, self._context.client, life, stamps)
+        if period:
+            timer.period, timer.start = min(period, _DUE_MAX), due + self.time_offset
         if self._context.state_format >= features.TIMERS_BY_OBJECT:
             timers.start_lists(rows)
         return timers.add(rows, due, timer)

@@ -171,5 +171,10 @@ def _page(container: Map[Any, Any] | Log[Any], cursor: str | None, limit: int) -
 def describe_timer(due: int, number: int, timer: timers.Timer) -> dict[str, Any]:
     """Describe one result of `timers.of_object`."""
     arguments = {name: value for name, value in codec.read(timer.arguments, Scope()).items() if name.isidentifier()}
-    when = _EPOCH + min(timedelta(microseconds=due), _LATEST)
-    return {"number": number, "due": when, "method": timer.method, "arguments": arguments}
+    when = _EPOCH + min(timedelta(microseconds=due if timer.failure is None else timer.failure.time), _LATEST)
+    described = {"number": number, "due": when, "method": timer.method, "arguments": arguments}
+    if timer.period:
+        described["every"] = timedelta(microseconds=timer.period)
+    if timer.failure is not None:
+        described["exception"] = timer.failure.exception
+    return described

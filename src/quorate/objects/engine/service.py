@@ -23,11 +23,12 @@ from quorate.contract.hooks import NoPositions, Positions
 from quorate.contract.nesting import call_nested
 from quorate.contract.tracking import Tracker, has_own_state
 from quorate.core.ports import Context
-from quorate.errors import ConfigurationError, KeyReused, NotReady, TooManyKeys
+from quorate.errors import ConfigurationError, IndexNotReady, KeyReused, NotReady, TooManyKeys
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
 from quorate.objects.call_context import CallContext, current_call_context, is_refusal, set_call_context
 from quorate.objects.code.versions import Versions
+from quorate.objects.containers.index import why_not_ready
 from quorate.objects.coordination import leases, lock_queues
 from quorate.objects.declaration.annotated import require_pydantic
 from quorate.objects.declaration.builtin_methods import OF_SERVICE
@@ -47,7 +48,7 @@ from quorate.objects.outdated import is_outdated
 from quorate.objects.proxy.idempotency import Keyed, read_keyed, with_key
 from quorate.objects.rows import ChangedRows
 from quorate.objects.schema.migrations import CATALOGUE, read_catalogue
-from quorate.objects.storage import indexing, timers
+from quorate.objects.storage import failed_timers, indexing, timers
 from quorate.objects.wire.calls import (
     WITH_TYPES,
     Call,
@@ -282,12 +283,17 @@ class ObjectsService(TableService):
             OUTPUT.write_traceback(call_context, error)
         if not has_types:
             return encode_untyped(error, index, state_format)
-        written = msgspec.Raw(
-            write_exception(error, self._field_names if state_format >= features.PLAIN_RECORDS else None)
-        )
         if state_format < features.TRACEBACKS or self.active.versions is None or self.active.version is None:
-            return encode_plain(RaisedWithTypes(index, written))
-        frames = portable_frames(error, self.active.versions.sources(self.active.version))
+            return encode_plain(RaisedWithTypes(index, self._written(error, state_format)))
+        return self._with_frames(error, index, state_format)
+
+    def _written(self, error: Exception, state_format: int) -> msgspec.Raw:
+        has_own_words = state_format >= features.PLAIN_RECORDS
+        return msgspec.Raw(write_exception(error, self._field_names if has_own_words else None))
+
+    def _with_frames(self, error: Exception, index: int, state_format: int) -> bytes:
+        versions, version, written = self.active.versions, self.active.version, self._written(error, state_format)
+        frames = portable_frames(error, versions.sources(version) if versions and version else {})
         return encode_plain(RaisedWithFrames(index, written, frames))
 
     def _field_names(self) -> Container[str]:
@@ -314,7 +320,11 @@ class ObjectsService(TableService):
             execution.fire(timer)
         except Exception as error:  # noqa: BLE001 - there is no caller
             self.raise_local_failure(error)
-            if is_outdated(error):
+            if context.state_format >= features.KEPT_TIMERS and not isinstance(error, IndexNotReady):
+                answer, rows = self._with_frames(error, 0, context.state_format), ChangedRows(self.table)
+                failed_timers.note_exception(rows, context.time, number, timer, error, answer)
+                self.write(rows)
+            elif is_outdated(error):
                 ticks.put_off(self, number, timer, context)
             OUTPUT.write_traceback(call_context, error)
             self.on_timer_failure(f"{timer.kind}.{timer.method} of {timer.name!r}", error)
@@ -447,6 +457,17 @@ class ObjectsService(TableService):
     def suspended_timers(self) -> list[str]:
         """The methods whose timers wait for another version, as `Class.method`."""
         return [f"{info}.{method}" for info, method in timers.suspended(ChangedRows(self.table))]
+
+    def failed_timers(self) -> list[tuple[str, str, int]]:
+        """The failed timers by method, as `Class.method`, each with the name of its exception and their number."""
+        failures = timers.failures(self.table).items()
+        return sorted((f"{kind}.{method}", exception, count) for (kind, method, exception), count in failures)
+
+    def unfinished_indexes(self) -> list[tuple[str, str]]:
+        """The title of each `Index` that is known to answer no query in some object, and why."""
+        classes = {} if self.active.registry is None else self.active.registry.classes
+        found = indexing.unfinished(classes, ChangedRows(self.table))
+        return list({tree.definition.title: why_not_ready(tree) for _, tree in found}.items())
 
     def needed_versions(self) -> set[str]:
         """The version in force, and those that a later call may need for a migration or a conversion."""

@@ -25,14 +25,18 @@ def unannotated_attributes(sources: Mapping[str, bytes]) -> dict[str, list[str]]
     found: defaultdict[str, set[str]] = defaultdict(set)
     for outline in outlines.values():
         for cls in outline.replicated():
-            for _, base in outline.lineage(cls):
-                names = (name for name in _assigned_in_body(base) if not name.endswith("__"))
+            for home, base in outline.lineage(cls):
+                names = (name for name in _assigned_in_body(home, base) if not name.endswith("__"))
                 found[cls.name].update(_mangled(base, name) for name in names if not name.isupper() or name in assigned)
     return {name: sorted(attributes) for name, attributes in found.items()}
 
 
-def _assigned_in_body(cls: ast.ClassDef) -> Iterator[str]:
-    targets = (target for node in cls.body if isinstance(node, ast.Assign) for target in node.targets)
+def _assigned_in_body(outline: Outline, cls: ast.ClassDef) -> Iterator[str]:
+    def is_index(value: ast.expr) -> bool:
+        return isinstance(value, ast.Call) and outline.name_of(value.func) == "quorate.Index"
+
+    assignments = (node for node in cls.body if isinstance(node, ast.Assign) and not is_index(node.value))
+    targets = (target for node in assignments for target in node.targets)
     return (node.id for target in targets for node in ast.walk(target) if isinstance(node, ast.Name))
 
 

@@ -31,7 +31,9 @@ from quorate.objects.values.scopes import Homes, Renamed
 CATALOGUE: Final = b"\0classes"
 """Table key of the catalogue."""
 ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers, nor `name_of`: do that in an ordinary method"
-_FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call", "name_of"})
+_FUNCTIONS_OF_METHODS: Final = frozenset(
+    {"open_object", "call_later", "call_at", "call_every", "cancel_call", "name_of"}
+)
 _FUNCTIONS_OF_CALLS: Final = frozenset({"now", "random", "uuid", "caller", "caller_owner"})
 _VERSIONS_MAX: Final = 100
 """Maximum length of `Migration.contained_in`. To roll back to an older version, the migration needs a name."""

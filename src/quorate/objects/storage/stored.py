@@ -9,6 +9,7 @@ from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import Any, Final
+from zlib import crc32
 
 import msgspec
 
@@ -17,7 +18,7 @@ from quorate.contract.nesting import call_nested, with_equal_nesting
 from quorate.errors import NotReady
 from quorate.objects.call_context import has_feature, set_call_context
 from quorate.objects.containers import Log, Map, SortedMap, has_index
-from quorate.objects.containers.base import Contents
+from quorate.objects.containers.base import Contents, IndexDefinition
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.declaration.methods import Method
@@ -161,7 +162,13 @@ class StoredClass:
         stamp, convert = self.conversions.stamp_of(ENTRIES + name, value), partial(self._converted_entry, name, value)
         compiled = typed.NO_CODEC if self._may_convert else self._compiler.value(value)
         contents = replace(contents, is_strict=self.is_strict, own_stamp=stamp, convert=convert, typed=compiled)
+        if name in self.info.indexes:
+            contents = replace(contents, indexes=self._indexes_of(name))
         return contents if self.enforcement is None else self.enforcement.with_checks(contents, name)
+
+    def _indexes_of(self, name: str) -> tuple[IndexDefinition, ...]:
+        migrations = encode([after for after, _ in self._missed(0, [name])])
+        return tuple(one._replace(signature=crc32(migrations, one.signature)) for one in self.info.indexes[name])
 
     def container(
         self, rows: Rows, key: bytes, name: str, contents: Contents | None = None
@@ -449,6 +456,7 @@ class StoredClass:
             return row
         contents = replace(self._contents[name], value=ANY, migrations=level, migrate=None, converts=False)
         contents = replace(contents, own_stamp=None, convert=None, check=None, key_check=None, refuses_floats=False)
+        contents = replace(contents, indexes=())
         changed = ChangedRows(rows)
         container.attach(changed, _prefix_of(key, name), replace(contents, is_migrating=False))
         if isinstance(found, Mapping):

@@ -1,7 +1,7 @@
-"""Replicated timers, stored as a binary heap by due time, with one row for each timer's call.
+"""Replicated timers, stored as binary heaps by due time, with one row for each timer's call.
 
-The heap is ordered by monotonic time, which is the agreed time plus `time_offset`. So setting the agreed time back
-changes one row, however many timers there are.
+A heap is ordered by monotonic time, which is the agreed time plus `time_offset`. So setting the agreed time back
+changes one row, however many timers there are. From state format 7 on, leases and failed timers have their own heaps.
 
 From state format 5 on, the timers of each object also form a linked list, so that they can be removed with it.
 """
@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from functools import cache
 from itertools import islice
+from operator import itemgetter
 from typing import Any, Final
 
 import msgspec
@@ -18,6 +19,7 @@ import msgspec
 from quorate.locks import lease_grace
 from quorate.objects.declaration.methods import Method
 from quorate.objects.rows import ChangedRows, Rows, encode, next_number
+from quorate.objects.storage import outages
 from quorate.objects.storage.stored import StoredClass
 from quorate.objects.values import codec
 from quorate.objects.values.hints import TypeMismatch, check_classes
@@ -28,9 +30,19 @@ _SWEPT_MAX: Final = 100
 """Maximum number of timers that one deletion or tick removes, or adds to their objects' lists."""
 _PAUSE_MIN: Final = 1_000_000
 _PAUSE_MAX: Final = 300_000_000
+_SLOTS: Final = 1 << 32
+WAITING: Final = 0
+LEASES: Final = _SLOTS
+FAILED: Final = 2 * _SLOTS
+"""The first slot of each heap. That of `FAILED` is ordered by `_RETRIES` at the failure, in place of a time."""
+COPY: Final = 1 << 62
+"""Added to a repeating timer's number, it gives the number of the copy that records its last failure."""
+_RETRIES: Final = b"\0retries of timers"
+"""Row key of how often all failed timers were told to run again."""
+_FAILURES: Final = b"\0timer failures"
 _NUMBERS: Final = b"\0timer numbers"
 _HEAP: Final = b"\0timers"
-"""Row key of the number of timers. The heap's slots are stored under this key plus their index."""
+"""Key prefix of the heaps' slots, and of their sizes (`_size_key`)."""
 _INDEX: Final = b"\0timer index\0"
 _CALL: Final = b"\0timer call\0"
 _AWAITED: Final = b"\0timer methods"
@@ -50,10 +62,19 @@ _LEASE: Final = b"\0timer lease\0"
 OFFSET: Final = b"\0time offset"
 LIFE: Final = b"\0\0life"
 """Key suffix of an object's generation number, by which timers refer to it."""
-_FIRST: Final = _HEAP + encode(0)
 
 _Place = tuple[int, int]
 """A heap entry: (due time, timer number). Timers due at the same time run in creation order."""
+
+
+class Failure(msgspec.Struct, array_like=True):
+    """Why a timer has failed."""
+
+    time: int
+    exception: str
+    """The name of the exception's class."""
+    answer: bytes
+    """The exception as a client would get it, or empty if the timer was dropped or that is too long."""
 
 
 class Timer(msgspec.Struct, array_like=True):
@@ -72,6 +93,11 @@ class Timer(msgspec.Struct, array_like=True):
     """The id of each argument's annotation when the timer was set, by argument name."""
     pause: int = 0
     """The last retry delay, in microseconds."""
+    period: int = 0
+    """The interval of a repeating timer, in microseconds. The row has this and what follows only if one is set."""
+    start: int = 0
+    """The monotonic time from which the intervals count."""
+    failure: Failure | None = None
 
 
 class _Lease(msgspec.Struct, array_like=True):
@@ -87,7 +113,7 @@ class _Lease(msgspec.Struct, array_like=True):
 _read_lease: Final = msgspec.msgpack.Decoder(_Lease).decode
 _read_timer: Final = msgspec.msgpack.Decoder(Timer).decode
 _read_suspended: Final = msgspec.msgpack.Decoder(list[tuple[str, str]]).decode
-_read_awaited: Final = msgspec.msgpack.Decoder(dict[tuple[str, ...], int]).decode
+_read_counts: Final = msgspec.msgpack.Decoder(dict[tuple[str, ...], int]).decode
 
 
 @cache
@@ -130,13 +156,32 @@ def time_set_back(rows: Rows, microseconds: int) -> None:
 
 def next_due(rows: Rows) -> int | None:
     """Return the earliest timer's due time."""
-    first = rows.get(_FIRST)
-    return None if first is None else int(first[0]) - time_offset(rows)
+    if _is_retry_due(rows):
+        return 0
+    due = _first_due(rows)
+    return None if due is None else due - time_offset(rows)
+
+
+def _first_due(rows: Rows) -> int | None:
+    return min((first[0] for heap in (WAITING, LEASES) if (first := _slot(rows, heap))), default=None)
+
+
+def _is_retry_due(rows: Rows) -> bool:
+    return (first := _slot(rows, FAILED)) is not None and first[0] < (rows.get(_RETRIES) or 0)
+
+
+def _next_heap(rows: Rows, now: int) -> int | None:
+    """Return the heap whose first timer runs next, or None if none is due."""
+    for heap in (LEASES, FAILED, WAITING):
+        first = _slot(rows, heap)
+        if first is not None and (_is_retry_due(rows) if heap == FAILED else first[0] <= now):
+            return heap
+    return None
 
 
 def add(rows: Rows, due: int, timer: Timer) -> int:
     """Set a timer. Returns its number."""
-    if (rows.get(_HEAP) or 0) >= TIMERS_MAX:
+    if sum(_size(rows, heap) for heap in (WAITING, LEASES, FAILED)) >= TIMERS_MAX:
         raise OverflowError(f"{TIMERS_MAX:,} timers are set already: cancel some, or let one timer do more")
     number = next_number(rows, _NUMBERS)
     insert(rows, due, number, timer)
@@ -144,19 +189,45 @@ def add(rows: Rows, due: int, timer: Timer) -> int:
 
 
 def put_off(rows: Rows, time: int, number: int, timer: Timer) -> None:
-    """Reschedule a removed timer, with exponential backoff."""
+    """Reschedule a timer that was due, with exponential backoff."""
+    remove(rows, number)  # a repeating one is set again already
     pause = min(max(2 * timer.pause, _PAUSE_MIN), _PAUSE_MAX)
     insert(rows, time + pause, number, msgspec.structs.replace(timer, pause=pause))
 
 
+def repeat(rows: Rows, time: int, number: int, timer: Timer) -> None:
+    """Set a repeating timer for the end of its current interval. So it does not drift, and skips what it has missed."""
+    elapsed = (time + time_offset(rows) - timer.start) % timer.period
+    insert(rows, time + timer.period - elapsed, number, msgspec.structs.replace(timer, pause=0))
+
+
 def insert(rows: Rows, due: int, number: int, timer: Timer) -> None:
-    """Put a timer that has its number into the heap."""
-    count = next_number(rows, _HEAP)
-    rows.put(_CALL + encode(number), encode(timer))
-    _count(rows, timer, 1)
+    """Set a timer that has its number."""
+    _insert(rows, WAITING, (due + time_offset(rows), number), timer)
+
+
+def insert_failed(rows: Rows, number: int, timer: Timer) -> None:
+    """Keep a timer that has a `failure`, until `resume_all`."""
+    _insert(rows, FAILED, (rows.get(_RETRIES) or 0, number), timer)
+
+
+def _insert(rows: Rows, heap: int, place: _Place, timer: Timer) -> None:
+    fields = msgspec.structs.astuple(timer)
+    rows.put(_CALL + encode(place[1]), encode(fields if timer.period or timer.failure else fields[:-3]))
+    _count(rows, place[1], timer, 1)
     if rows.get(_UNLINKED) is not None:
-        _link(rows, number)
-    _settle(rows, count - 1, (due + time_offset(rows), number), count)
+        _link(rows, place[1])
+    _push(rows, heap, place)
+
+
+def find(rows: Rows, number: int) -> Timer:
+    """Return a timer that exists."""
+    return _read_timer(rows.get(_CALL + encode(number)))
+
+
+def has_failed(rows: Rows, number: int) -> bool:
+    """Whether the heap of failed timers has this number."""
+    return 0 < number < 2**64 and (rows.get(_INDEX + encode(number)) or 0) >= FAILED
 
 
 def remove(rows: Rows, number: int) -> Timer | None:
@@ -164,20 +235,15 @@ def remove(rows: Rows, number: int) -> Timer | None:
     index = rows.get(_INDEX + encode(number)) if 0 < number < 2**64 else None
     if index is None:
         return None
-    timer = _read_timer(rows.get(_CALL + encode(number)))
-    _count(rows, timer, -1)
+    timer = find(rows, number)
+    _count(rows, number, timer, -1)
     _unlink(rows, number)
     if (lease := _lease_of(rows, number)) is not None:
         rows.put(_LEASE + encode(number), None)
         if lease.alias:
             rows.put(lease.alias, None)
-    count = rows.get(_HEAP) - 1
-    last = rows.get(_HEAP + encode(count))
-    for key in (_CALL + encode(number), _INDEX + encode(number), _HEAP + encode(count)):
-        rows.put(key, None)
-    rows.put(_HEAP, count or None)
-    if index < count:
-        _settle(rows, index, last, count)
+    rows.put(_CALL + encode(number), None)
+    _pop(rows, index)
     return timer
 
 
@@ -190,6 +256,18 @@ def mark_lease(rows: Rows, number: int, ends: int, alias: bytes) -> None:
         rows.put(alias, number)
 
 
+def serve_first(rows: Rows, number: int) -> None:
+    """Move a timer to the heap of the leases, so that it does not wait behind the users' timers."""
+    _push(rows, LEASES, _pop(rows, rows.get(_INDEX + encode(number))))
+
+
+def note_tick(rows: Rows, time: int) -> None:
+    """Record that the cluster is running, if a timer is due."""
+    now, due = time + time_offset(rows), _first_due(rows)
+    if due is not None and due <= now:
+        outages.note_tick(rows, due, now)
+
+
 def has_grace(rows: Rows, time: int, number: int) -> bool:
     """Whether the lease of timer *number* is in a grace period, even if the timer is overdue and has not run yet."""
     lease = _running_lease(rows, number, time + time_offset(rows))
@@ -200,11 +278,12 @@ def postpone_lease(rows: Rows, time: int) -> bool:
     """Reschedule the earliest timer for its lease's end, if it is due but the lease is still valid. Return whether it
     was rescheduled.
     """
-    first, now = rows.get(_FIRST), time + time_offset(rows)
-    if first is None or first[0] > now or (lease := _running_lease(rows, first[1], now)) is None:
+    if (heap := _next_heap(rows, now := time + time_offset(rows))) is None:
         return False
-    rows.put(_LEASE + encode(first[1]), encode(lease))
-    _settle(rows, 0, (lease.ends, first[1]), rows.get(_HEAP))
+    if (lease := _running_lease(rows, number := _slot(rows, heap)[1], now)) is None:
+        return False
+    rows.put(_LEASE + encode(number), encode(lease))
+    _settle(rows, heap, 0, (lease.ends, number))
     return True
 
 
@@ -216,16 +295,21 @@ def _lease_of(rows: Rows, number: int) -> _Lease | None:
 def _running_lease(rows: Rows, number: int, now: int) -> _Lease | None:
     if (lease := _lease_of(rows, number)) is None:
         return None
-    due, _ = rows.get(_HEAP + encode(rows.get(_INDEX + encode(number))))
-    lease.ends, lease.had_grace = lease_grace.after_check(lease.ends, lease.had_grace, due, now)
+    due, _ = _slot(rows, rows.get(_INDEX + encode(number)))
+    start, end = outages.last_outage(rows, _first_due(rows) or 0, now)
+    if lease.ends >= start:
+        lease.ends, lease.had_grace = lease_grace.after_check(lease.ends, lease.had_grace, max(due, start), end)
     return lease if now < lease.ends else None
 
 
 def take_due(rows: Rows, time: int) -> tuple[int, Timer] | None:
     """Remove the earliest timer and return (number, timer), or return None if no timer is due."""
-    first = rows.get(_FIRST)
-    timer = None if first is None or first[0] > time + time_offset(rows) else remove(rows, first[1])
-    return None if timer is None else (first[1], timer)
+    if (heap := _next_heap(rows, time + time_offset(rows))) is None:
+        return None
+    timer = remove(rows, number := _slot(rows, heap)[1])
+    assert timer is not None
+    timer.failure = None
+    return number, timer
 
 
 def take_all_due(table: Rows, time: int, write: Callable[[ChangedRows], None]) -> Iterator[tuple[int, Timer]]:
@@ -239,11 +323,12 @@ def take_all_due(table: Rows, time: int, write: Callable[[ChangedRows], None]) -
         write(rows)
         if due is None:
             return
-        yield due
+        if due[0] < COPY:
+            yield due
 
 
 def suspend(rows: Rows, timer: Timer) -> None:
-    """Suspend all timers that call this timer's method, until `resume_all`."""
+    """Before state format 7: suspend all timers that call this timer's method, until `resume_all`."""
     rows.put(_SUSPENDED, encode(sorted({*suspended(rows), (timer.kind, timer.method)})))
 
 
@@ -253,8 +338,10 @@ def is_suspended(rows: Rows, timer: Timer) -> bool:
 
 
 def resume_all(rows: Rows) -> None:
-    """Lift all suspensions, after a change of version."""
+    """Let all failed and suspended timers run again, as after a change of version."""
     rows.put(_SUSPENDED, None)
+    if _size(rows, FAILED):
+        next_number(rows, _RETRIES)
 
 
 def suspended(rows: Rows) -> list[tuple[str, str]]:
@@ -265,14 +352,28 @@ def suspended(rows: Rows) -> list[tuple[str, str]]:
 
 def awaited(rows: Rows) -> dict[tuple[str, ...], int]:
     """Return the number of timers per (class, method, argument names). An upgrade must keep these methods."""
-    row = rows.get(_AWAITED)
-    return {} if row is None else _read_awaited(row)
+    return _counts(rows, _AWAITED)
+
+
+def failures(rows: Rows) -> dict[tuple[str, ...], int]:
+    """Return the number of failed timers per (class, method, name of the exception)."""
+    return _counts(rows, _FAILURES)
+
+
+def _counts(rows: Rows, key: bytes) -> dict[tuple[str, ...], int]:
+    row = rows.get(key)
+    return {} if row is None else _read_counts(row)
 
 
 def some(rows: Rows, most: int) -> Iterator[Timer]:
-    """Yield up to *most* timers."""
-    for index in range(min(rows.get(_HEAP) or 0, most)):
-        yield _read_timer(rows.get(_CALL + encode(rows.get(_HEAP + encode(index))[1])))
+    """Yield up to *most* timers that may still run."""
+    numbers = (number for heap in (WAITING, FAILED, LEASES) for number in numbers_in(rows, heap, most))
+    return (find(rows, number) for number in islice(numbers, most) if number < COPY)
+
+
+def numbers_in(rows: Rows, heap: int, most: int) -> Iterator[int]:
+    """Yield the numbers of up to *most* timers of a heap."""
+    return (_slot(rows, heap + index)[1] for index in range(min(_size(rows, heap), most)))
 
 
 def of_object(rows: Rows, key: bytes, most: int) -> tuple[list[tuple[int, int, Timer]], bool]:
@@ -285,10 +386,10 @@ def of_object(rows: Rows, key: bytes, most: int) -> tuple[list[tuple[int, int, T
     own = (rows.get(_INDEX + encode(number)) for number in _numbers_of(rows, life))
     indexes = list(islice(own if rows.get(_UNLINKED) == 0 else range(rows.get(_HEAP) or 0), most + 1))
     for due, number in (rows.get(_HEAP + encode(index)) for index in indexes[:most]):
-        if (timer := _read_timer(rows.get(_CALL + encode(number)))).life == life:
+        if (timer := find(rows, number)).life == life:
             lease = _lease_of(rows, number)
-            found.append(((lease.ends if lease else due) - time_offset(rows), number, timer))
-    return sorted(found), len(indexes) <= most
+            found.append(((lease.ends if lease else due) - time_offset(rows), number % COPY, timer))
+    return sorted(found, key=itemgetter(0, 1)), len(indexes) <= most
 
 
 def has_its_object(rows: Rows, timer: Timer) -> bool:
@@ -346,7 +447,7 @@ def _numbers_of(rows: Rows, life: int) -> Iterator[int]:
 
 def _link(rows: Rows, number: int) -> None:
     if rows.get(_PREVIOUS + encode(number)) is None:
-        timer = _read_timer(rows.get(_CALL + encode(number)))
+        timer = find(rows, number)
         _join(rows, number, rows.get(_NEXT + encode(-timer.life)))
         _join(rows, -timer.life, number)
         if not has_its_object(rows, timer):
@@ -366,26 +467,64 @@ def _join(rows: Rows, previous: int, number: int | None) -> None:
         rows.put(_PREVIOUS + encode(number), previous)
 
 
-def _count(rows: Rows, timer: Timer, change: int) -> None:
-    counts, call = awaited(rows), (timer.kind, timer.method, *timer.parameters)
-    counts[call] = counts.get(call, 0) + change
-    if not counts[call]:
-        del counts[call]
-    rows.put(_AWAITED, encode(counts) if counts else None)
+def _count(rows: Rows, number: int, timer: Timer, change: int) -> None:
+    if number < COPY:
+        _add_to(rows, _AWAITED, (timer.kind, timer.method, *timer.parameters), change)
+    if timer.failure is not None:
+        _add_to(rows, _FAILURES, (timer.kind, timer.method, timer.failure.exception), change)
 
 
-def _settle(rows: Rows, index: int, place: _Place, count: int) -> None:
-    """Insert a timer into the heap, sifting up or down from the free *index*."""
-    while index and place < (parent := rows.get(_HEAP + encode((index - 1) // 2))):
-        _put(rows, index, parent)
+def _add_to(rows: Rows, key: bytes, group: tuple[str, ...], change: int) -> None:
+    counts = _counts(rows, key)
+    counts[group] = counts.get(group, 0) + change
+    if not counts[group]:
+        del counts[group]
+    rows.put(key, encode(counts) if counts else None)
+
+
+def _size_key(heap: int) -> bytes:
+    return _HEAP + encode(-heap) if heap else _HEAP
+
+
+def _size(rows: Rows, heap: int) -> int:
+    return rows.get(_size_key(heap)) or 0
+
+
+def _slot(rows: Rows, slot: int) -> Any:
+    return rows.get(_HEAP + encode(slot))
+
+
+def _push(rows: Rows, heap: int, place: _Place) -> None:
+    _settle(rows, heap, next_number(rows, _size_key(heap)) - 1, place)
+
+
+def _pop(rows: Rows, slot: int) -> _Place:
+    """Remove the timer in *slot* from its heap, and return its place."""
+    heap, index = slot - slot % _SLOTS, slot % _SLOTS
+    count = _size(rows, heap) - 1
+    place: _Place = _slot(rows, slot)
+    last = _slot(rows, heap + count)
+    rows.put(_INDEX + encode(place[1]), None)
+    rows.put(_HEAP + encode(heap + count), None)
+    rows.put(_size_key(heap), count or None)
+    if index < count:
+        _settle(rows, heap, index, last)
+    return place
+
+
+def _settle(rows: Rows, heap: int, index: int, place: _Place) -> None:
+    """Insert a timer into a heap, sifting up or down from the free *index*."""
+    count = _size(rows, heap)
+    while index and place < (parent := _slot(rows, heap + (index - 1) // 2)):
+        _put(rows, heap + index, parent)
         index = (index - 1) // 2
-    while children := [(rows.get(_HEAP + encode(one)), one) for one in (2 * index + 1, 2 * index + 2) if one < count]:
+    while children := [(_slot(rows, heap + one), one) for one in (2 * index + 1, 2 * index + 2) if one < count]:
         child, child_index = min(children)
         if place < child:
             break
-        _put(rows, index, child)
+        _put(rows, heap + index, child)
         index = child_index
-    _put(rows, index, place)
+    _put(rows, heap + index, place)
 
 
 def _put(rows: Rows, index: int, place: _Place) -> None:

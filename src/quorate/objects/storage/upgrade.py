@@ -52,7 +52,7 @@ def _empty(stored: StoredClass, rows: Rows, key: bytes, names: Set[str]) -> None
     so this is called only after the last migration, or when a version reuses the name.
     """
     for name in sorted(names):
-        stored.container(rows, key, name).clear()
+        stored.container(rows, key, name)._drop()
 
 
 def _completed(stored: StoredClass, rows: Rows, key: bytes, row: bytes, dropped: Set[str]) -> tuple[bytes, Set[str]]:

@@ -206,6 +206,8 @@ class Inspector:
             lacking_versions=sorted(self.lacking_versions())[:_NAMES_MAX],
             libraries=dict(libraries.in_use),
             suspended_timers=service.suspended_timers()[:_NAMES_MAX],
+            failed_timers=service.failed_timers()[:_NAMES_MAX],
+            unfinished_indexes=service.unfinished_indexes()[:_NAMES_MAX],
         )
 
     def _with_clients(self, told: Report) -> Report:
