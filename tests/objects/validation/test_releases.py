@@ -101,5 +101,5 @@ def test_two_releases_give_equal_replies_wherever_their_own_verdicts_are_equal()
     other = json.loads(subprocess.run(command, cwd=TESTS, capture_output=True, check=True).stdout)
     own = wrong_arguments.outcomes()
     comparable = [case for case in own if own[case][0] == other[case][0]]
-    assert sum(own[case][1] for case in comparable) > 2500
+    assert sum(own[case][1] for case in comparable) > 3000
     assert [(case, own[case][2], other[case][2]) for case in comparable if own[case] != other[case]] == []

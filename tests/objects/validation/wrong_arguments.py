@@ -63,6 +63,7 @@ VALUES: list[Any] = [
     *("nan", "2001-01-01", "2001-13-01", "2001-01-01T25:00", "2001-01-01T00:00:00Z", "12:61", "P1X", "PT1S", "::1"),
     *("1.2.3.400", "1.2.3.4/8", "http://", "http://a:x", "ftp://a/", "123e4567-e89b-12d3-a456-42661417400g"),
     *("123e4567-e89b-12d3-a456-426614174000", "aGk", "/w==", "[1, ", '["x"]', "5 parsecs", [], [0], ["x", None]),
+    *("0x", "1_", "--1", "2001-02-30", "1:2:3:4", "a@b", "{}", [None], [{}], {"a": None}),
     *([1, 2, 3], [[1]], {}, {"a": 0}, {"a": "x"}, {"kind": "cow"}, {"kind": "dog", "a": 0}, {"1": {"kind": "x"}}),
 ]
 
@@ -72,7 +73,7 @@ def _pydantics_verdict(model, text):
         return repr(model.model_validate_json(text))
     except p.ValidationError as error:
         return sorted({one["type"] for one in error.errors()})
-    except ArithmeticError as error:
+    except (ArithmeticError, TypeError) as error:
         return type(error).__name__
 
 

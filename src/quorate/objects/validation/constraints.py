@@ -22,6 +22,7 @@ from quorate.objects.values.forms import FORMS
 from quorate.objects.values.hints import ANY, VARIABLE, Record, Scalar, Type, record_of
 from quorate.objects.values.instances import generic_origin_of, layout_of
 from quorate.objects.values.scopes import Scope
+from quorate.objects.values.typed import have_types
 from quorate.objects.values.validation_errors import is_validation_error
 
 _ATOMS: Final = codec.ATOMS
@@ -86,17 +87,19 @@ def _may_contain_anything(cls: type) -> bool:
 
 def _records_in(value: Any) -> list[tuple[RecordCheck, Any, Mapping[str, Any]]]:
     """Return each record with its check and its values, before those inside it."""
-    found, seen, waiting = [], set(), [value]
+    found, seen, waiting = [], set[int](), [value]
     for one in waiting:
         if (kind := type(one)) in _ATOMS or id(one) in seen:
             continue
-        check = check_of(kind)
-        if check.layout.is_mutable if check else kind.__hash__ is None:  # as the codec shares only these
-            seen.add(id(one))
-        if check is not None:
+        if (check := check_of(kind)) is not None:
             found.append((check, one, values := check.values_of(one)))
-            waiting += values.values()
-        elif kind is list or kind is tuple:
+            if not have_types(values.values(), _ATOMS):
+                waiting += values.values()
+                seen.update([id(one)] * check.layout.is_mutable)  # the codec shares only what is mutable
+            continue
+        if kind.__hash__ is None:
+            seen.add(id(one))
+        if kind is list or kind is tuple:
             waiting += one
         elif kind is dict:
             waiting += (*one, *one.values())
