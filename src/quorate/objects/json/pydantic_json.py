@@ -110,6 +110,13 @@ def _revalidates(validator: Validator) -> bool:
     )
 
 
+@cache
+def _writes_integers(validator: Validator) -> bool:
+    """Whether an integer has a serializer, so that text such as "0xff" is meant for its validator."""
+    nodes = nodes_of(validator.schema) if has_feature(features.PLAIN_RECORDS) else ()
+    return any("serialization" in node and node.get("schema", {}).get("type") == "int" for node in nodes)
+
+
 def _members_of(node: Schema, config: Schema) -> _Members:
     fields = node["fields"] if type(node["fields"]) is dict else {one["name"]: one for one in node["fields"]}
     found = _Members({}, {}, {}, node.get("extra_behavior", config.get("extra_fields_behavior")) == "allow")
@@ -197,6 +204,8 @@ class _Respeller(Reader):
             return str(value)  # with all its digits
         if declared.hint is Fraction and type(value) is Decimal and has_feature(features.PLAIN_RECORDS):
             return str(value) if abs(value.adjusted()) < _BITS_MAX // 4 else ""
+        if declared.hint is int and type(value) is str and self._validator and _writes_integers(self._validator):
+            return None
         if isinstance(declared, Choice) or (isinstance(declared, Scalar) and _has_own_spelling(declared.hint, value)):
             with suppress(TypeMismatch):
                 made = self.validate(None, declared, value, path)
@@ -287,9 +296,7 @@ class _Respeller(Reader):
 
 def _has_own_spelling(cls: type, value: Any) -> bool:
     if cls is int:  # one from 2^53 travels as text, also to a strict field
-        if type(value) is str and "x" in value:  # a shorter one may be from a serializer
-            return len(value) > _BITS_MAX // 4 or not has_feature(features.PLAIN_RECORDS)
-        return type(value) is Decimal or (type(value) is str and len(value) >= len(str(2**53)))
+        return type(value) is Decimal or (type(value) is str and (len(value) >= len(str(2**53)) or "x" in value))
     is_users = layout_of(cls) is not None and not is_pydantic_type(cls)
     return is_users or cls is bytearray or (cls is bytes and type(value) is dict)
 
