@@ -7,7 +7,7 @@ limits: the code of its class runs when Python runs it. A violation stands if th
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property, partial
 from typing import Any, Final
@@ -97,7 +97,7 @@ def _records_in(value: Any) -> list[tuple[RecordCheck, Any, Mapping[str, Any]]]:
                 waiting += values.values()
                 seen.update([id(one)] * check.layout.is_mutable)  # the codec shares only what is mutable
             continue
-        if kind.__hash__ is None:
+        if not isinstance(one, Hashable):
             seen.add(id(one))
         if kind is list or kind is tuple:
             waiting += one
