@@ -24,7 +24,7 @@ from quorate.admin.newcomers import retire
 from quorate.admin.reloading import SourceWatcher, run_upgrade
 from quorate.admin.standing import ClusterStatus, standing_of
 from quorate.admin.start_plan import EXITED, LocalReplicas, StartPlan, plan_start
-from quorate.admin.state_format import is_too_old, raise_old_format
+from quorate.admin.state_format import end_at_checkpoint, is_too_old, raise_old_format
 from quorate.admin.ui import UI, NotConfirmed
 from quorate.admin.versions import accept_losses, running_version, switch
 from quorate.client.aio import AsyncClient
@@ -350,6 +350,7 @@ class Supervisor:
             answers = await ask_all(client, _ANSWER_SECONDS)
             return describe_failed_switch(assess(client.configuration, answers), error)
         if switched.is_new:
+            await end_at_checkpoint(client, _SWITCH_SECONDS, self._ui)
             self._emit("notice", f"the cluster uses version {switched.version} now")
         for warning in () if switched.is_new else switched.plan.warnings:
             self._warn(warning)

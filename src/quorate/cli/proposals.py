@@ -17,6 +17,7 @@ from quorate.admin.newcomers import is_made_beside
 from quorate.admin.pending_changes import forget_proposal
 from quorate.admin.refusals import refuse_harm
 from quorate.admin.standing import ClusterStatus, describe, describe_group, in_time, standing_of
+from quorate.admin.state_format import end_at_checkpoint
 from quorate.admin.versions import carry_out, checks_lost_by_format, pending_version, refuse_unless_staged, review
 from quorate.admin.watching import Options, Watcher
 from quorate.cli.client import KEY_DIGITS, administer, describe_conflicts, describe_remaining, find_client
@@ -263,6 +264,8 @@ async def _approve(options: Options, number: int) -> None:
             await watcher.watch(client, decode_members(operation.membership, Membership), since)
         if isinstance(operation, PermitVersion):
             await in_time(carry_out(client, operation.version), options.timeout)
+        if isinstance(operation, PermitVersion | RaiseStateFormat):
+            await end_at_checkpoint(client, options.timeout, options.ui)
 
 
 @proposal.command(cls=ClusterCommand)
