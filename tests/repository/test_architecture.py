@@ -217,6 +217,7 @@ LAYERS_OF_OBJECTS = [
 """Each folder of `objects` imports only those before it. The loose modules come before all."""
 
 DOORS_TO_LEGACY = {
+    ("objects/code/versions.py", "_brings_back_module"),
     ("objects/engine/arguments.py", "read_arguments"),
     ("objects/engine/class_registry.py", "_with_checks"),
     ("objects/engine/service.py", "_method_in_format_2"),

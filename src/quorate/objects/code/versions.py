@@ -187,5 +187,15 @@ class Versions:
                 require_pydantic(info)
                 info.check()
         except (Exception, SystemExit) as error:  # may be local to this machine, so never a result
+            if _brings_back_module(error):
+                return self._load(version)
             raise NotReady(f"version {version} of {self._path.name} cannot be used: {error}{mend}") from error
         return modules, infos
+
+
+def _brings_back_module(error: BaseException) -> bool:
+    if not (isinstance(error, ModuleNotFoundError) and (error.name or "").startswith("quorate.")):
+        return False
+    from quorate.legacy.module_names import bring_back
+
+    return bring_back(error.name)
