@@ -41,7 +41,7 @@ from quorate.redis.migration.endpoint import (
 from quorate.redis.migration.fetching import CannotKeep, ignore, libraries_of
 from quorate.redis.migration.file import write_file
 from quorate.redis.migration.omissions import Omissions
-from quorate.redis.migration.reading import Reading, read_all
+from quorate.redis.migration.reading import OneNodeOnly, Reading, read_all
 from quorate.redis.migration.server import SCHEMES, ServerEndpoint, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
 from quorate.text.wording import counted, printable
@@ -131,7 +131,8 @@ def import_(
         if origin is None and not path.is_file():
             raise ConfigurationError(f"{source} is neither a file nor an address such as redis://localhost:6379")
         await _refuse_partial(origin, may_be_partial)
-        reading = await Reading(source if origin is None else origin.name, origin or path).for_target(cluster)
+        name = source if origin is None else origin.name
+        reading = await Reading(name, origin or path, may_be_partial=may_be_partial).for_target(cluster)
         await _refuse_data(cluster, may_replace)
         if not may_skip:
             await _refuse_unsupported(reading, tracker)
@@ -246,6 +247,8 @@ async def _refuse_unsupported(reading: Reading, tracker: CopyProgress) -> None:
     found = Omissions()
     try:
         await read_all(reading._replace(skip=found.add), tracker.begin("checking"))
+    except OneNodeOnly:
+        raise
     except MovingFailed as error:
         raise MovingFailed(f"{error}. Nothing was copied; --skip-unsupported copies what can be read") from None
     if found.count:

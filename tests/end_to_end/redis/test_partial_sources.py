@@ -70,6 +70,13 @@ def test_a_server_that_may_lack_keys_needs_the_flag(target, start_server):
     assert "1 key copied" in import_from(shard_port, "--this-server-only")
 
 
+def test_the_file_of_one_node_needs_the_same_flag(target, tmp_path):
+    (file := tmp_path / "node.rdb").write_bytes(b"REDIS0012\xf4|\x87\1\0\0\1a\1b\xff" + bytes(8))
+    for options in ((), ("--skip-unsupported",)):
+        assert "--this-server-only" in done("redis", "import", file, target.directory, *options, code=1)
+    assert "1 key copied" in done("redis", "import", file, target.directory, "--this-server-only")
+
+
 def test_a_damaged_stream_is_named_and_may_be_skipped(target, start_server, tmp_path):
     parts = list(write_value(rdb.Stream([((1, 1), [b"f", b"v"])], (1, 1), (0, 0), 1, [])))
     parts[3] = b"\2"  # the number of entries

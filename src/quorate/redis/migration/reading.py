@@ -28,6 +28,7 @@ from quorate.redis.migration.fetching import (
 )
 from quorate.redis.rdb.objects import EXPIRING_FIELDS
 from quorate.redis.rdb.payload import KNOWN, version_of
+from quorate.redis.rdb.snapshot import OTHER_NODES
 
 BATCH_BYTES: Final = 64 << 10
 BATCH_KEYS: Final = 500
@@ -37,6 +38,10 @@ _FETCHED_BYTES: Final = 4 << 20
 """Approximate limits on the bytes per fetch, and on the total bytes in flight."""
 _UNKNOWN_BYTES: Final = 1 << 10
 _NO_DATABASE: Final = f"a cluster has only the databases 0 to {DATABASES - 1}"
+
+
+class OneNodeOnly(MovingFailed):
+    """The source is the file of one node of a Redis Cluster."""
 
 
 class Batch(NamedTuple):
@@ -58,6 +63,8 @@ class Reading(NamedTuple):
     """Called for each item that cannot be migrated. Such items are in no batch."""
     why_no_field_deadlines: str = ""
     """Why the target cannot keep fields that expire, or empty if it can."""
+    may_be_partial: bool = False
+    """Whether the user has asked for a file even if it is that of one node."""
 
     async def for_target(self, target: Endpoint) -> Reading:
         """Return a reading that also skips what *target* is too old for."""
@@ -68,12 +75,18 @@ class Reading(NamedTuple):
 
     async def batches(self) -> AsyncIterator[Batch]:
         """Iterate over the whole source from the beginning."""
-        origin, skip = self.origin, self.skip
+        origin, skip = self.origin, self._skip
         async with aclosing(
             _read_file(origin, skip) if isinstance(origin, Path) else _read_place(origin, skip)
         ) as read:
             async for batch in read:
                 yield batch._replace(items=[*filter(self._fits, batch.items)]) if self.why_no_field_deadlines else batch
+
+    def _skip(self, skipped: rdb.Skipped) -> None:
+        if skipped is not OTHER_NODES:
+            self.skip(skipped)
+        elif not self.may_be_partial:
+            raise OneNodeOnly(f"{self.name} lacks {skipped}. Import each master's file with --this-server-only")
 
     def _fits(self, item: rdb.Key | rdb.Library) -> bool:
         if not (isinstance(item, rdb.Key) and isinstance(item.value, rdb.Hash) and item.value.deadlines):

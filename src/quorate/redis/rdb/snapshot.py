@@ -72,6 +72,10 @@ class Skipped(NamedTuple):
         return f"the key {repr(self.name)[1:]} of database {self.database}: {self.reason}"
 
 
+OTHER_NODES: Final = Skipped(0, None, "the keys of the other nodes of this Redis Cluster")
+"""What the file of a node lacks. Redis before 7.4 does not mark such a file."""
+
+
 def _refuse(skipped: Skipped) -> None:
     raise Unsupported(f"cannot keep {skipped}")
 
@@ -84,10 +88,10 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
     """
     version, is_valkey = _read_head(source)
     source.skips_damaged_streams = True
-    database, deadline, is_append_only, has_slots = 0, None, False, False
+    database, deadline, is_append_only, slots = 0, None, False, 0
     while (code := source.byte()) != Code.END:
         source.begin_value()
-        name = None
+        name, is_slot = None, code == Code.SLOT
         try:
             match code:
                 case Code.DATABASE:
@@ -101,9 +105,8 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
                 case Code.FACT:
                     fact = source.string(), source.string()
                     is_append_only |= fact in _APPEND_ONLY_FACTS
-                    has_slots |= fact[0] == b"slot-info"
+                    is_slot = fact[0] == b"slot-info"
                 case _ if code >= _FIRST_CODE:
-                    has_slots |= code == Code.SLOT
                     _skip(source, code)
                 case _:
                     name = source.string()
@@ -115,11 +118,11 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
             deadline = None
         except UnknownForm as what:
             raise UnknownForm(str(Skipped(database, name, str(what)))) from None
+        if is_slot and (slots := slots + 1) == 1:
+            skip(OTHER_NODES)
     _check_checksum(source, version)
     if is_append_only or not source.is_at_end():
         skip(_rest_of_file(is_append_only))
-    if has_slots:
-        skip(Skipped(0, None, "the keys of the other nodes of this Redis Cluster. Import each master's file in turn"))
 
 
 def _read_head(source: Source) -> tuple[int, bool]:
