@@ -37,9 +37,7 @@ async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | Non
         lacking += ["the new format would refuse writes", *nearly_full_disks(report.replicas)]
         lacking += nearly_full_memory(report.replicas)
     if not all(replica.reachable for replica in report.replicas):
-        lacking += [
-            "if one is lost for good, `quorate backup` and a `restore` into a new folder raise the format"
-        ]
+        lacking += ["if one is lost for good, `quorate backup` and a `restore` into a new folder raise the format"]
     if lacking:
         raise RequestFailed(f"nothing was changed: {'; '.join(lacking)}")
     if report.state_format == features.DECLARED_CHECKS:

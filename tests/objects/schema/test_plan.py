@@ -64,6 +64,7 @@ def test_an_attribute_without_an_annotation_is_not_dropped_unasked(bank_of, name
         ("list[int] = []", "set[int] = set()", True),
         ("dict[str, tuple[int, ...]] = {}", "dict[str, frozenset[int]] = {}", True),
         ("list[int] | None = None", "None | set[int] = None", True),
+        ("object = None", "set[int] = set()", True),
         ("set[int] = set()", "list[int] = []", False),
         ("set[int] = set()", "frozenset[int] = frozenset()", False),
         ("list[int] = []", "list[int] | set[int] = []", False),
@@ -80,7 +81,26 @@ def test_a_list_in_a_record_does_not_become_a_set_unasked(bank_of):
     record = "@dataclass\nclass Post: tags: {}[str]\nposts: list[Post] = []\ndef touch(self): pass"
     bank = bank_of(record.format("list"))
     bank["a"].touch()
-    assert "loses its order and duplicates" in bank.plan(record.format("set")).warnings[-1]
+    for new in (record.format("set"), record.format("set").replace("Post", "Entry")):
+        assert "loses its order and duplicates" in bank.plan(new).warnings[-1]
+
+
+def test_a_list_without_an_annotation_does_not_become_a_set_unasked(bank_of):
+    bank = bank_of("tags = ()\ndef add(self): self.tags = [1, 1]")
+    bank["a"].add()
+    assert [bank.plan(f"tags: {cls}[int] = {cls}()").may_lose_values for cls in ("list", "set")] == [False, True]
+
+
+@pytest.mark.parametrize(
+    "record", ["@dataclass\nclass Post:\n    old = 0", "class Post(pydantic.BaseModel):\n    _old: int = 0"]
+)
+def test_a_stored_attribute_of_a_record_is_not_dropped_unasked(bank_of, record):
+    name, head = "_old" if "_old" in record else "old", f"import pydantic{HEAD}"
+    source = f"{record}\nposts: list[Post] = []\ndef add(self): self.posts = [p := self.Post()]; p.{name} += 1"
+    bank = bank_of(source, head)
+    bank["a"].add()
+    assert f"Post in Account.posts loses `{name}`" in bank.plan(source.replace("old", "new"), head).warnings[0]
+    assert not bank.plan(source + "  # edited", head).may_lose_values
 
 
 def test_classes_and_objections_are_listed(bank_of):

@@ -16,11 +16,11 @@ from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.fingerprints import name_of_migration
 from quorate.objects.engine.declarations import unenforceable, unsupported_annotations
 from quorate.objects.engine.losses import hidden_by_properties
-from quorate.objects.schema.class_attributes import unannotated_attributes
+from quorate.objects.schema.class_attributes import removed_attributes, unannotated_attributes
 from quorate.objects.schema.migrations import Catalogue, History, likely_mistakes, updated
 from quorate.objects.schema.near_misses import misplaced
 from quorate.objects.schema.record_changes import RecordChange, record_changes
-from quorate.objects.schema.type_schemas import type_schema_of
+from quorate.objects.schema.type_schemas import becomes_set, records_in, type_schema_of
 from quorate.objects.values.annotations import excluded_fields
 from quorate.objects.values.hints import classes_of
 from quorate.objects.values.scopes import Renamed
@@ -72,7 +72,9 @@ def plan_upgrade(
             comparison = _Comparison(name, info, history, after.classes[name], after.renamed)
             changes += comparison.changes()
             losses += likely_mistakes(history, info)
-            losses += (*comparison.losses(unannotated.get(info.name, [])), *comparison.repetitions())
+            attributes = unannotated.get(info.name, [])
+            losses += (*comparison.losses(attributes), *comparison.new_sets(attributes), *comparison.repetitions())
+            losses += comparison.lost_attributes(removed_attributes(sources, info.sources))
             unreadable += comparison.unreadable()
             if history.declared is not None and after.classes[name].level <= history.level:
                 losses += hidden_by_properties(name, history.declared.fields, info)
@@ -152,12 +154,27 @@ class _Comparison:
             yield _loss(self._title, lost, [name for name in self._new if name not in self._old], "")
         for name, changes in self._records.items():
             target = self._target_of(name)
-            schema = type_schema_of(self._info.types[name], self._info.classes)
-            if schema.drops_duplicates(self._schemas[name]) and not self._is_migrated(target):
-                yield f"a sequence in {self._title}.{name} becomes a set, and loses its order and duplicates"
             for one in changes:
                 if lost := self._unread(one.removed, target):
                     yield _loss(f"{one.record.name} in {self._title}.{name}", lost, one.added, target)
+
+    def new_sets(self, unannotated: list[str]) -> Iterator[str]:
+        """Report fields in which a sequence would become a set without a migration."""
+        for name in (name for name in self._new if name in self._schemas or name in unannotated):
+            node = type_schema_of(self._info.types[name], self._info.classes).node
+            is_changed = becomes_set(node, self._schemas[name].node) if name in self._schemas else becomes_set(node)
+            is_changed |= any(one.has_new_set for one in self._records.get(name, ()))
+            if is_changed and not self._is_migrated(self._target_of(name)):
+                yield f"a sequence in {self._title}.{name} becomes a set, and loses its order and duplicates"
+
+    def lost_attributes(self, removed: Mapping[str, list[str]]) -> Iterator[str]:
+        """Report the attributes that records store beside their fields, and have lost. *removed* is by class name."""
+        for name in self._new if removed else ():
+            told = [one for change in self._records.get(name, ()) for one in change.removed]
+            for record in records_in(self._info.types[name], self._info.classes).values():
+                names = [one for one in removed.get(record.name, ()) if one not in told]
+                if lost := self._unread(names, self._target_of(name)):
+                    yield _loss(f"{record.name} in {self._title}.{name}", lost, [], self._target_of(name))
 
     def repetitions(self) -> Iterator[str]:
         """Report migrations whose code has already run under another name."""

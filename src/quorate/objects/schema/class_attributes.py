@@ -16,19 +16,52 @@ from quorate.objects.determinism.outline import Outline
 def unannotated_attributes(sources: Mapping[str, bytes]) -> dict[str, list[str]]:
     """Return those of each replicated class in *sources*, with its bases', by the class's name. Constants are left out:
     names in upper case to which no code assigns."""
-    outlines: dict[str, Outline] = {}
-    for file, source in sources.items():
-        with suppress(SyntaxError, ValueError):  # a file that is never imported
-            Outline(file, source, outlines)
-    nodes = (node for outline in outlines.values() for node in ast.walk(outline.tree))
-    assigned = {node.attr for node in nodes if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)}
-    found: defaultdict[str, set[str]] = defaultdict(set)
-    for outline in outlines.values():
+    outlines, found = _outlines_of(sources), defaultdict[str, set[str]](set)
+    assigned = _assigned_attributes(sources)
+    for outline in outlines:
         for cls in outline.replicated():
             for home, base in outline.lineage(cls):
                 names = (name for name in _assigned_in_body(home, base) if not name.endswith("__"))
                 found[cls.name].update(_mangled(base, name) for name in names if not name.isupper() or name in assigned)
     return {name: sorted(attributes) for name, attributes in found.items()}
+
+
+def removed_attributes(before: Mapping[str, bytes], after: Mapping[str, bytes]) -> dict[str, list[str]]:
+    """Return, by class name, the attributes beside a record's fields to which the sources *before* assign, and which
+    those *after* no longer declare: those without an annotation, and pydantic's private ones."""
+    found = defaultdict[str, list[str]](list)
+    assigned = _assigned_attributes(before)
+    kept = {name for _, name, _ in _declared(after)}
+    for cls, name, is_field in _declared(before):
+        if name in assigned and name not in kept and not is_field:
+            found[cls].append(name)
+    return found
+
+
+def _declared(sources: Mapping[str, bytes]) -> Iterator[tuple[str, str, bool]]:
+    """Yield the names of each class and of its attributes, and whether that is annotated and public."""
+    for outline in _outlines_of(sources):
+        for cls in (node for node in ast.walk(outline.tree) if isinstance(node, ast.ClassDef)):
+            for home, base in outline.lineage(cls):
+                annotated = (ast.unparse(node.target) for node in base.body if isinstance(node, ast.AnnAssign))
+                yield from ((cls.name, name, not name.startswith("_")) for name in annotated)
+                yield from ((cls.name, name, False) for name in _assigned_in_body(home, base))
+
+
+def _outlines_of(sources: Mapping[str, bytes]) -> list[Outline]:
+    outlines: dict[str, Outline] = {}
+    for file, source in sources.items():
+        with suppress(SyntaxError, ValueError):  # a file that is never imported
+            Outline(file, source, outlines)
+    return list(outlines.values())
+
+
+def _nodes(sources: Mapping[str, bytes]) -> Iterator[ast.AST]:
+    return (node for outline in _outlines_of(sources) for node in ast.walk(outline.tree))
+
+
+def _assigned_attributes(sources: Mapping[str, bytes]) -> set[str]:
+    return {one.attr for one in _nodes(sources) if isinstance(one, ast.Attribute) and isinstance(one.ctx, ast.Store)}
 
 
 def _assigned_in_body(outline: Outline, cls: ast.ClassDef) -> Iterator[str]:

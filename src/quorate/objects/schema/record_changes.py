@@ -7,7 +7,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from quorate.objects.declaration.classes import ClassInfo
-from quorate.objects.schema.type_schemas import TypeSchema, records_in, type_schema_of
+from quorate.objects.schema.type_schemas import TypeSchema, becomes_set, records_in, type_schema_of
 from quorate.objects.values.hints import Record, classes_of
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.scopes import Renamed
@@ -20,6 +20,8 @@ class RecordChange(NamedTuple):
     removed: list[str]
     added: list[str]
     changed: list[str]
+    has_new_set: bool
+    """Whether a sequence in one of the fields becomes a set."""
 
     def lines(self) -> Iterator[str]:
         """Describe each change, in the words for a field of a replicated class."""
@@ -50,9 +52,8 @@ def record_changes(info: ClassInfo, field: str, before: TypeSchema, renamed: Ren
             candidates = (before.records[one] for one in former)
             old = max(candidates, key=lambda fields: len(fields.keys() & new.keys()), default=new)
         changed = [one for one in new if one in old and new[one] != old[one]]
-        yield RecordChange(
-            record, [one for one in old if one not in new], [one for one in new if one not in old], changed
-        )
+        removed, added = [one for one in old if one not in new], [one for one in new if one not in old]
+        yield RecordChange(record, removed, added, changed, any(becomes_set(new[one], old[one]) for one in changed))
 
 
 def enums_in(infos: Iterable[ClassInfo]) -> dict[str, list[str]]:

@@ -32,6 +32,7 @@ from quorate.objects.values.instances import module_of
 from quorate.objects.values.records import fields_of
 
 _UNION: Final = "|"
+_UNTYPED: Final = ("", ANY.name, "object")
 _SETS: Final = ("set", "frozenset", "Set", "MutableSet")
 
 
@@ -61,12 +62,6 @@ class TypeSchema(msgspec.Struct, array_like=True):
         """Whether values stored under the annotation *earlier* need conversion. Added fields alone need none."""
         pairs = ((own, earlier.records.get(name, {})) for name, own in self.records.items())
         return self.node != earlier.node or any(new[one] != old[one] for new, old in pairs for one in new.keys() & old)
-
-    def drops_duplicates(self, earlier: TypeSchema) -> bool:
-        """Whether a sequence of the annotation *earlier* has become a set."""
-        pairs = ((own, earlier.records.get(name, {})) for name, own in self.records.items())
-        fields = ((new[one], old[one]) for new, old in pairs for one in new.keys() & old)
-        return any(_has_become_set(new, old) for new, old in ((self.node, earlier.node), *fields))
 
     def changes_in(self, declared: Type) -> Type:
         """Return a variant of *declared* whose `adapt` converts only the parts that differ from this schema."""
@@ -133,12 +128,14 @@ def _node_of(declared: Type) -> Node:
     return Node(_UNION if isinstance(declared, Either) else name, tuple(map(_node_of, declared.parts)))
 
 
-def _has_become_set(new: Node, old: Node) -> bool:
+def becomes_set(new: Node, old: Node = _UNKNOWN) -> bool:
+    """Whether a sequence that was stored under the annotation *old* would be converted to a set."""
     news, olds = (one.parts if one.name == _UNION else (one,) for one in (new, old))
-    for after, before in product(news, (one for one in olds if one.parts and one not in news)):
-        if after.name in _SETS and before.name not in _SETS:
+    for after, before in product(news, (one for one in olds if one not in news)):
+        is_untyped = before.name in _UNTYPED
+        if after.name in _SETS and before.name not in _SETS and (is_untyped or before.parts):
             return True
-        if any(map(_has_become_set, after.parts, before.parts)):
+        if any(map(becomes_set, after.parts, [_UNKNOWN] * len(after.parts) if is_untyped else before.parts)):
             return True
     return False
 
