@@ -284,15 +284,15 @@ class ObjectsService(TableService):
         if not has_types:
             return encode_untyped(error, index, state_format)
         if state_format < features.TRACEBACKS or self.active.versions is None or self.active.version is None:
-            return encode_plain(RaisedWithTypes(index, self._written(error, state_format)))
+            return encode_plain(RaisedWithTypes(index, self._encode_error(error, state_format)))
         return self._with_frames(error, index, state_format)
 
-    def _written(self, error: Exception, state_format: int) -> msgspec.Raw:
+    def _encode_error(self, error: Exception, state_format: int) -> msgspec.Raw:
         has_own_words = state_format >= features.PLAIN_RECORDS
         return msgspec.Raw(write_exception(error, self._field_names if has_own_words else None))
 
     def _with_frames(self, error: Exception, index: int, state_format: int) -> bytes:
-        versions, version, written = self.active.versions, self.active.version, self._written(error, state_format)
+        versions, version, written = self.active.versions, self.active.version, self._encode_error(error, state_format)
         frames = portable_frames(error, versions.sources(version) if versions and version else {})
         return encode_plain(RaisedWithFrames(index, written, frames))
 
