@@ -58,7 +58,7 @@ from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
 from quorate.runtime.disk.replay_conditions import refuse_other_classes
 from quorate.runtime.lifetime import has_started, hold_folder
-from quorate.services.loading import has_versions, service_named, try_version
+from quorate.services.loading import has_versions, refuse_unenforceable, service_named, try_version
 from quorate.services.registry import DEFAULT_SERVICE
 
 _path = click.Path(path_type=Path)
@@ -145,6 +145,8 @@ def _version_of(service: str, settings: Settings) -> str:
     """Return the class version for a new cluster's fingerprint, or an empty string if there is none."""
     if not has_versions(service):
         return ""
+    if module_of(service) is not None:
+        refuse_unenforceable(service)
     if module_of(service) is None and not settings.multi_party:
         Terminal().warn(f"the module {service} is not in this folder, so the fingerprint does not cover its code")
         return ""

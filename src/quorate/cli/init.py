@@ -25,7 +25,7 @@ from quorate.folders.creation import create_cluster
 from quorate.folders.folder import ClusterFolder
 from quorate.folders.hosts import is_host
 from quorate.messages.protocol import REPLICAS_MAX
-from quorate.services.loading import load_service, service_named
+from quorate.services.loading import load_service, refuse_unenforceable, service_named
 from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
 from quorate.text.address import PORT_MAX, Address
 
@@ -135,6 +135,7 @@ def init(
         return
     if clients:
         raise ConfigurationError("--client is for --renew-certificates; `quorate client add` adds a client")
+    refuse_unenforceable(service)
     if not encrypt_keys and context.get_parameter_source("passphrase_file") is ParameterSource.COMMANDLINE:
         raise ConfigurationError("--passphrase-file encrypts nothing by itself: add --encrypt-keys, or leave it out")
     load_service(service)

@@ -54,7 +54,7 @@ from quorate.local.addresses import LOOPBACK, free_ports, hold, why_not_free
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings
 from quorate.runtime.lifetime import has_started, hold_folder, is_running
-from quorate.services.loading import load_service, service_named
+from quorate.services.loading import load_service, refuse_unenforceable, service_named
 from quorate.services.registry import DEFAULT_SERVICE, HTTP_GATEWAY, SHORT_NAMES, Gateway, describe
 from quorate.text.address import PORT_MAX, Address, is_loopback
 from quorate.text.wording import printable
@@ -259,6 +259,7 @@ def _make_cluster(directory: Path, wanted: Wanted, emit: Emit) -> ClusterFolder:
     """Make a new cluster on free ports of this machine."""
     replicas, service = wanted.replicas or DEFAULT_REPLICAS, wanted.service or DEFAULT_SERVICE
     load_service(service)
+    refuse_unenforceable(service)
     addresses = [(LOOPBACK, port) for port in free_ports(replicas)]
     kept = wanted.durability or ("memory" if wanted.lab else DEFAULT_DURABILITY)  # a traitor's storage cannot be reused
     settings = new_settings(durability=kept, transport="tls" if wanted.tls else "tcp")

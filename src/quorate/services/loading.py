@@ -23,7 +23,7 @@ from quorate.objects.code.archive import Archive
 from quorate.objects.code.sources import files_of, imported_by_name, syntax_errors
 from quorate.objects.code.versions import Versions, fallback_versions
 from quorate.objects.declaration.classes import ClassInfo, class_infos_in
-from quorate.objects.engine.declarations import lost_checks
+from quorate.objects.engine.declarations import lost_checks, unenforceable
 from quorate.objects.engine.service import ObjectsService, service_of
 from quorate.objects.schema.migrations import Catalogue, updated
 from quorate.services.registry import BUILT_IN, SHORT_NAMES, describe
@@ -115,6 +115,13 @@ def resume_service(name: str, settings: Settings, replica: Path | None = None) -
                 logging.getLogger("quorate").warning("classes-unusable", extra={"fields": fields})
                 return with_settings(settings, service)
         raise
+
+
+def refuse_unenforceable(name: str) -> None:
+    """Raise ConfigurationError if the classes for a new cluster declare a check that replicas cannot enforce."""
+    service = load_service(name) if has_versions(name) else None
+    if isinstance(service, ObjectsService) and (problems := unenforceable(service.active.class_infos)):
+        raise ConfigurationError(f"service {name!r}: {'; '.join(problems)}")
 
 
 def checks_lost_in_format_7(name: str, version: str, sources: Mapping[str, bytes]) -> list[str]:

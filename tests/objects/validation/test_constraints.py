@@ -7,6 +7,7 @@ from dataclasses import InitVar, dataclass, field
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from importlib import import_module, invalidate_caches
+from pathlib import Path
 from textwrap import dedent
 from typing import Annotated, Any, Generic, NamedTuple, TypedDict, TypeVar
 
@@ -14,9 +15,11 @@ import annotated_types
 import attrs
 import pydantic
 import pytest
+from click.testing import CliRunner
 
 import quorate
 from quorate.cli.check import warnings_of
+from quorate.cli.init import init
 from quorate.errors import ConfigurationError
 from quorate.messages.access import STATE_FORMAT
 from quorate.objects.declaration.classes import class_info
@@ -404,6 +407,9 @@ def test_up_upgrade_and_the_fixture_name_the_field(bank_of):
     (path := bank.path.with_stem(f"{bank.path.stem}_new")).write_text(f"{head}    {body}\n")
     invalidate_caches()
     assert named in str(warnings_of(path.stem))
+    refused = CliRunner().invoke(init, ["data", "--service", path.stem])
+    assert named in f"{refused.exception} {refused.output}"
+    assert not Path("data").exists()
     with pytest.raises(ConfigurationError, match=named):
         LocalCluster().open(sys.modules[path.stem].Account, "a")
 
