@@ -94,7 +94,7 @@ def write(service: str, name: str, pause: float) -> None:
     """Be a client, of whichever version runs this: append and print the count until a line comes, then check all."""
     told = threading.Event()
     threading.Thread(target=lambda: (sys.stdin.readline(), told.set()), daemon=True).start()
-    with quorate.connect_sync("shop") as cluster:
+    with quorate.connect_sync("shop", wait_seconds=PATIENCE) as cluster:
         append, holds = SERVICES[service](cluster, name)
         count = 0
         while not told.wait(pause):
@@ -108,7 +108,7 @@ def write(service: str, name: str, pause: float) -> None:
 
 def check(service: str, name: str, count: int) -> None:
     """Check the writes of a client that was shut out. Its last write, without an answer, may have been executed."""
-    with quorate.connect_sync("shop") as cluster:
+    with quorate.connect_sync("shop", wait_seconds=PATIENCE) as cluster:
         _, holds = SERVICES[service](cluster, name)
         entries = [entry(number) for number in range(1, count + 2)]
         if not (holds(entries[:-1]) or holds(entries)):
