@@ -133,3 +133,4 @@ KEPT_TIMERS: Final = 7  # timers may repeat, and one that raises or is dropped w
 TIMELY_LEASES: Final = 7  # the timers of leases run first, and only a gap between ticks is an outage
 INDEXES: Final = 7
 CURSORS: Final = 7  # the items of a Log keep their numbers when it becomes empty, and it counts changes of their order
+GUARDED_CALLS: Final = 7  # in new versions of classes, own code cannot use its machine, or change a module's variable

@@ -22,7 +22,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--quorate-determinism",
         choices=("warn", "error", "off"),
         default="warn",
-        help="What to do if a call on quorate_cluster differs when it is executed twice. Default: warn.",
+        help="What to do if a call on quorate_cluster differs when it is executed twice. Default: warn. "
+        "Unless it is off, classes that `quorate up` refuses fail the test.",
     )
 
 
@@ -33,6 +34,8 @@ def pytest_runtest_call(item: pytest.Item) -> None:
     cluster = getattr(item, _CLUSTER, None)
     if cluster is None or mode == "off":
         return
+    if mistakes := cluster.clock.service.find_mistakes():
+        pytest.fail("\n".join(["`quorate up` would refuse these classes:", *mistakes]), pytrace=False)
     problems = [f"{difference}: {_REMEDY}" for difference in cluster.find_nondeterminism()]
     if problems and mode == "error":
         pytest.fail("\n".join(problems), pytrace=False)

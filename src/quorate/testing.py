@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from copy import copy
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from hashlib import sha256
 from pathlib import Path
 from types import ModuleType
@@ -42,10 +43,12 @@ from quorate.messages.access import STATE_FORMAT, Grant
 from quorate.messages.codec import encode
 from quorate.messages.members import Member
 from quorate.messages.protocol import Request
+from quorate.objects.code.sources import named_files_of
 from quorate.objects.declaration.classes import class_info, class_infos_in
 from quorate.objects.declaration.methods import finish
 from quorate.objects.determinism.agreed_values import PATCHES
 from quorate.objects.determinism.environment import environment
+from quorate.objects.determinism.static_analysis import Finding, mistakes_in
 from quorate.objects.engine.declarations import unenforceable, unsupported_annotations
 from quorate.objects.engine.inspection import PAGE_DEFAULT, SHOW
 from quorate.objects.engine.service import ObjectsService, service_of
@@ -91,11 +94,17 @@ class TimerFailed(BaseException):
     """
 
 
+@cache  # or each test would parse the files again
+def _mistakes_in(file: Path) -> list[Finding]:
+    return mistakes_in(named_files_of(file))
+
+
 class _Service(ObjectsService):
     """An objects service to which classes are added as the test opens them."""
 
     def __init__(self) -> None:
         self._classes: dict[type, None] = {}
+        self._files: list[Path] = []
         super().__init__({})
         # a fast path may start a call twice, and mocks count
         self.execute = self.slow_path  # type: ignore[method-assign]
@@ -117,7 +126,12 @@ class _Service(ObjectsService):
             warn(problem, stacklevel=1)
         infos = class_infos_in({str(number): cls for number, cls in enumerate(classes)})
         files = {info.names.get("__file__") or "" for info in infos.values() if not info.is_battery}
-        self.active.replace_classes(infos, [Path(file).read_bytes() for file in files if Path(file).is_file()])
+        self._files = sorted(Path(file) for file in files if Path(file).is_file())
+        self.active.replace_classes(infos, [file.read_bytes() for file in self._files])
+
+    def find_mistakes(self) -> list[str]:
+        """Return what `quorate check` is sure is wrong in the files of the classes."""
+        return list(dict.fromkeys(one.located() for file in self._files for one in _mistakes_in(file)))
 
     def _raised(self, error: Exception, index: int, has_types: bool, state_format: int) -> bytes:
         answer = LocalAnswer(super()._raised(error, index, has_types, state_format))

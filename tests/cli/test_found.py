@@ -10,6 +10,7 @@ from click.testing import CliRunner
 from quorate.cli.main import cli
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import load_replica
+from quorate.local.addresses import free_ports
 from quorate.objects.code.archive import Archive, version_of
 from quorate.objects.code.sources import join
 from quorate.runtime.disk.durability import find
@@ -45,6 +46,19 @@ def test_the_fingerprint_covers_the_code_but_not_its_line_endings():
     assert Archive(Path("tariff.py").absolute()).find(version_of(of_older_release)) == of_older_release
     Path("fees.py").write_bytes(b"FEE = 50\n")
     assert run(f"{FOUND} --json --out other.toml")["fingerprint"] != first["fingerprint"]
+
+
+@pytest.mark.parametrize("line", [FOUND, "init shop --service tariff", "up shop --service tariff"])
+def test_a_new_cluster_refuses_a_sure_mistake(line):
+    Path("tariff.py").write_bytes(SOURCE + b"    def site(self):\n        return open('site').read()\n")
+    assert "tariff.py:6: Tariff.site looks outside of the cluster (open)" in run(line, 2)
+    assert not any(map(Path.exists, (Path("shop"), Path("cluster.toml"))))
+
+
+def test_up_refuses_a_mistake_from_between_init_and_the_first_start():
+    run(f"init shop --service tariff --replicas 1 --port-base {free_ports(1)[0]}")
+    Path("tariff.py").write_bytes(SOURCE + b"    def site(self):\n        return id(self)\n")
+    assert "Tariff.site uses something that differs" in run("up shop", 2)
 
 
 def test_join_and_the_first_start_refuse_other_code_by_name():

@@ -5,6 +5,7 @@ import socket
 import ssl
 import subprocess
 import sys
+import threading
 import time
 from unittest.mock import Mock, patch
 
@@ -94,21 +95,21 @@ def test_a_mock_that_outlives_the_test_sees_no_replay(monkeypatch):
 
 def test_a_replay_that_blocks_without_the_patches_of_the_test_is_ended(monkeypatch):
     monkeypatch.setattr(double_execution, "_STEP_SECONDS_MAX", 0.1)
-    monkeypatch.setitem(SOURCES, "wait", lambda: time.sleep(3600))
+    monkeypatch.setitem(SOURCES, "wait", lambda: threading.Event().wait())
     cluster = LocalCluster()
-    with patch("time.sleep"):
+    with patch("threading.Event"):
         cluster.open(Event, "gig").draw("wait")
     assert cluster.find_nondeterminism() == ["a call crashed or did not return when it was executed again"]
 
 
 USERS_TEST = """
 import itertools, quorate
-ids = itertools.count()
+next_id = itertools.count().__next__
 
 @quorate.replicated
 class Shop:
     def order(self, items: list[str]) -> int:
-        return next(ids)
+        return next_id()
 
 def test_orders(quorate_cluster):
     assert [quorate_cluster.open(Shop, "a").order([]) for _ in range(2)] == [0, 1]
@@ -124,10 +125,21 @@ def test_orders(quorate_cluster):
     ],
 )
 def test_pytest_warns_by_default_and_fails_on_request(tmp_path, monkeypatch, option, outcome):
-    (tmp_path / "test_shop.py").write_text(USERS_TEST)
+    output = run_pytest(tmp_path, monkeypatch, USERS_TEST, option)
+    assert outcome in output
+    assert ("`Shop.order` on `a` gave different results" in output) != option.endswith("off")
+
+
+def test_a_sure_mistake_fails_the_test_even_if_no_call_reaches_it(tmp_path, monkeypatch):
+    source = USERS_TEST.replace("return next_id()", "return id(self) if items else next_id()")
+    output = run_pytest(tmp_path, monkeypatch, source, "-q")
+    assert "1 failed" in output
+    assert "test_shop.py:8: Shop.order uses something that differs from process to process (id)" in output
+
+
+def run_pytest(tmp_path, monkeypatch, source, option):
+    (tmp_path / "test_shop.py").write_text(source)
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     monkeypatch.delenv("PYTEST_ADDOPTS", raising=False)
     command = [sys.executable, "-m", "pytest", "--color=no", "-p", "quorate.pytest_plugin", option]
-    output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
-    assert outcome in output
-    assert ("`Shop.order` on `a` gave different results" in output) != option.endswith("off")
+    return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from difflib import unified_diff
 from pathlib import Path
@@ -22,10 +22,11 @@ from quorate.host.service_import import search_current_folder
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all_uncached
 from quorate.objects.code.archive import Archive, file_name, version_of
-from quorate.objects.code.sources import path_below_root, split, whole_source
+from quorate.objects.code.sources import files_of, path_below_root, split, whole_source
 from quorate.objects.code.versions import stage
 from quorate.objects.declaration.builtin_methods import SWITCH, VERSION
 from quorate.objects.declaration.classes import ClassInfo
+from quorate.objects.determinism.static_analysis import mistakes_in
 from quorate.objects.engine.inspection import READ_CATALOGUE
 from quorate.objects.engine.plan import Plan, plan_upgrade
 from quorate.objects.proxy.opened import call_of_service, results_of, written
@@ -62,6 +63,18 @@ def staged_version(module: str) -> str:
     with suppress(OSError):
         stage(path_of(module), source)
     return version_of(source)
+
+
+def refuse_mistakes(service: str) -> None:
+    """Raise ConfigurationError if the classes for a new cluster are sure to be wrong."""
+    search_current_folder()
+    path = source_of(service)
+    if path is not None and path.is_file() and (found := mistakes_in(files_of(path))):
+        raise ConfigurationError(_describe_mistakes(service, [one.located() for one in found]))
+
+
+def _describe_mistakes(module: str, mistakes: Sequence[str]) -> str:
+    return "\n  ".join([f"nothing was changed: replicas would disagree about the classes of {module}", *mistakes])
 
 
 async def review(client: AsyncClient, version: str, timeout: float) -> list[str]:
@@ -187,6 +200,8 @@ async def switch(client: AsyncClient, module: str, timeout: float, show: Callabl
             return Switched(module, version, is_new=False, taken_back=pending or None, plan=plan)
         left_out = await refuse_unless_staged(client, version, timeout / 2)
         plan = await _plan(client, infos, version, timeout)
+    if plan.mistakes:
+        raise RequestFailed(_describe_mistakes(module, plan.mistakes))
     has_waited = show(plan := plan._replace(warnings=[*plan.warnings, *left_out]))
     async with _within(timeout):
         if has_waited:

@@ -61,6 +61,7 @@ def check(context: click.Context, module: str, quick: bool, directory: Path | No
     sets, and state outside of the fields. Then two processes execute the same calls, generated from the methods' type
     hints, and their answers are compared. A call that needs more than 5 seconds of CPU time or 512 MiB of memory is
     printed, and ends the run. Methods that never returned are listed. MODULE may be a package.
+    `up`, `init`, `found` and `upgrade` refuse new code with a finding that is sure.
 
     \b
     Example:  quorate check bank
@@ -82,7 +83,7 @@ def check(context: click.Context, module: str, quick: bool, directory: Path | No
         print_json({"file": str(path), "source": rows, "behaviour": differences, "untested": untested})
     else:
         for finding in found:
-            say(_line_of(finding))
+            say(finding.located())
         for difference in differences:
             say(difference)
         if not found and not differences:
@@ -97,7 +98,7 @@ def warnings_of(service: str) -> list[str]:
     """Return the warnings that `quorate up` prints for a service."""
     if service in BUILT_IN or ":" in service:
         return []
-    warnings = [_line_of(finding) for finding in _examine(path_of(service))[1]]
+    warnings = [finding.located() for finding in _examine(path_of(service))[1]]
     with suppress(ConfigurationError):  # the caller reports that later, with its context
         load_service(service)
         warnings += unsupported_annotations(class_infos_in(vars(import_service(service))))
@@ -112,10 +113,6 @@ def _require_format(directory: Path) -> None:
             await in_time(client.format_check.require(), _TIMEOUT_SECONDS)
 
     asyncio.run(ask())
-
-
-def _line_of(finding: Finding) -> str:
-    return f"{finding.file}:{finding.line}: {finding}"
 
 
 def _examine(path: Path) -> tuple[dict[str, bytes], list[Finding]]:

@@ -14,7 +14,7 @@ from msgspec.structs import asdict, replace
 from quorate.admin import founding, refounding
 from quorate.admin.certificates import certifier
 from quorate.admin.standing import describe_group
-from quorate.admin.versions import path_of, staged_version
+from quorate.admin.versions import path_of, refuse_mistakes, staged_version
 from quorate.auth.chain import follow
 from quorate.auth.files import write_new
 from quorate.auth.keys import KeyPair
@@ -151,6 +151,7 @@ def _version_of(service: str, settings: Settings) -> str:
         Terminal().warn(f"the module {service} is not in this folder, so the fingerprint does not cover its code")
         return ""
     try_version(service, path_of(service))
+    refuse_mistakes(service)
     return staged_version(service)
 
 

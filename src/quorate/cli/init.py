@@ -12,6 +12,7 @@ from click.core import ParameterSource
 from quorate.admin.renewal import renew as renew_cluster
 from quorate.admin.renewal import renew_certificates as renew_cluster_certificates
 from quorate.admin.standing import describe_group
+from quorate.admin.versions import refuse_mistakes
 from quorate.cli.common.directory import (
     ClusterCommand,
     directory_argument,
@@ -139,14 +140,14 @@ def init(
     if not encrypt_keys and context.get_parameter_source("passphrase_file") is ParameterSource.COMMANDLINE:
         raise ConfigurationError("--passphrase-file encrypts nothing by itself: add --encrypt-keys, or leave it out")
     load_service(service)
+    refuse_mistakes(service)
     settings = new_settings(
         request_authentication=request_authentication,
         replica_authentication=replica_authentication,
         durability=durability,
         transport="tls" if tls else "tcp",
     )
-    addresses = addresses_of(replicas, hosts, port_base)
-    passphrase = choose_passphrase() if encrypt_keys else None
+    addresses, passphrase = addresses_of(replicas, hosts, port_base), choose_passphrase() if encrypt_keys else None
     cluster = create_cluster(directory, addresses, service, settings, passphrase, has_application=True)
     say(f"{directory}: {describe_group(replicas)}")
     _explain(cluster)

@@ -22,6 +22,7 @@ from quorate.admin.renewal import start_new_history
 from quorate.admin.standing import describe_group
 from quorate.admin.start_plan import plan_start
 from quorate.admin.supervisor import Emit, Supervisor
+from quorate.admin.versions import refuse_mistakes
 from quorate.auth.files import is_empty
 from quorate.backup.classes import has_versions
 from quorate.backup.installation import refuse_unfinished
@@ -184,7 +185,7 @@ def up(
     found = _find_cluster(directory, wanted := Wanted(replicas, service, durability, lab, tls))
     replicated = (service or DEFAULT_SERVICE) if found is None else found.configuration.service
     tell_if_native_is_missing()
-    _check_classes(replicated, reload)
+    _check_classes(replicated, reload, is_new=found is None or fresh or not _has_classes_in_force(found))
     listener = _choose_listener(replicated, address, http, no_gateway)
     cluster = found or _make_cluster(directory, wanted, emit)
     with hold_folder(directory):
@@ -206,11 +207,20 @@ def _check_options(metrics: str | None, *, no_metrics: bool, tls: bool, lab: boo
         raise ConfigurationError("no metrics are served with --no-metrics or --lab: leave that out, or --metrics")
 
 
-def _check_classes(service: str, reload: bool) -> None:
+def _check_classes(service: str, reload: bool, *, is_new: bool) -> None:
     if reload and not has_versions(service):
         raise ConfigurationError(f"--reload needs a module of replicated classes, not {service}: leave it out")
+    if is_new:
+        refuse_mistakes(service)
     for warning in warnings_of(service):
         click.echo(printable(f"warning: {warning}"), err=True)
+
+
+def _has_classes_in_force(cluster: ClusterFolder) -> bool:
+    """Whether the cluster starts with a version that it has had, rather than with the files on disk."""
+    own = cluster.configuration
+    has_run = any(has_started(folder, own.incarnation) for folder in cluster.replicas())
+    return bool(own.restored or own.class_version) or (has_run and own.settings.durability != "memory")
 
 
 def _metrics_addresses(

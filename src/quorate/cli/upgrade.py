@@ -48,7 +48,7 @@ def upgrade(
     With MODULE, all replicas change at the same sequence number to the version of MODULE that is in the current folder.
     Run `quorate stage` on every replica's machine first. Before the switch, the command prints which fields change,
     also in records, and which migrations will run. If a field, an enum member or a migration would be lost or
-    misread, it needs a yes at a terminal, or --yes.
+    misread, it needs a yes at a terminal, or --yes. It refuses new findings of `quorate check` that are sure.
 
     Without MODULE, all replicas switch to the newest state format, which ends a rolling upgrade. First restart the
     replicas with the new version of Quorate, one at a time. There is no downgrade: from then on an older version cannot

@@ -21,6 +21,8 @@ _Parameters = ParamSpec("_Parameters")
 REFUSAL: Final = "__quorate_refusal__"
 """The attribute that marks an exception for `is_refusal`. It is never stored or sent."""
 LOCAL_VALUES: Final = "__quorate_local_values__"
+FIXED_ADDRESS: Final = " at 0x000000000000"
+"""What a default `repr` shows in a method."""
 _BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -230,7 +232,7 @@ def uuid() -> UUID:
 
 
 def local_values(cls: type[_Class]) -> type[_Class]:
-    """Class decorator that lets calls of a replicated class use the machine's clocks, random numbers and entropy.
+    """Class decorator that lets calls of a replicated class use the machine: its clocks, entropy, files and process.
 
     They differ between replicas. If one of them reaches a field or a result, the cluster halts.
     """

@@ -46,6 +46,7 @@ if TYPE_CHECKING or native.is_used:
     from quorate_native import Watchdog
 
 _OWN_CODE: Final = os.path.dirname(quorate.__file__) + os.sep
+_PATCHES: Final = os.path.join(_OWN_CODE, "objects", "determinism", "agreed_values")
 _LIBRARIES: Final = sys.stdlib_module_names | {"sortedcontainers"}
 """The packages in which Quorate's own services keep data."""
 _SHORTEST_SECONDS: Final = 0.05
@@ -222,8 +223,8 @@ class Interrupts:
 
 def _is_in_user_code(frame: FrameType | None) -> bool:
     """Whether an exception may be raised in *frame*. In Quorate's code it could tear the checkpoint that the next
-    process needs, and an import must end by itself. `_LIBRARIES` count as their caller."""
-    frames = [one for one, _ in traceback.walk_stack(frame)]
+    process needs, and an import must end by itself. `_LIBRARIES` count as their caller, as does a patched `sleep`."""
+    frames = [one for one, _ in traceback.walk_stack(frame) if not one.f_code.co_filename.startswith(_PATCHES)]
     packages = [str(one.f_globals.get("__name__")).partition(".")[0] for one in frames]
     callers = (one for one, package in zip(frames, packages, strict=True) if package not in _LIBRARIES)
     caller = next(callers, None)

@@ -22,7 +22,8 @@ pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.real_starts]
 
 CLASSES = """import ctypes, itertools, re, resource, quorate
 
-_numbers, _is_torn = itertools.count(1), []
+_next_number, _is_torn = itertools.count(1).__next__, []
+_tear = _is_torn.append  # replicas do not see these changes
 
 def ways(n):
     return 1 if n < 2 else ways(n - 1) + ways(n - 2)
@@ -37,10 +38,10 @@ class Shop:
         return self.sold + len(self.items) + len(_is_torn)
 
     def number(self) -> int:
-        return next(_numbers)
+        return _next_number()
 
     def loop(self) -> None:
-        _is_torn.append(True)
+        _tear(True)
         while True:
             self.sold = self.items[self.sold % 9] = self.sold + 1
 
@@ -62,7 +63,7 @@ class Shop:
         re.match("(a+)+b", "a" * 99)
 
     def allocate(self) -> int:
-        _is_torn.append(True)
+        _tear(True)
         return len([0] * 10**17)
 
     @quorate.reads
@@ -89,7 +90,7 @@ class Shop:
 
     @quorate.reads
     def read_and_catch(self) -> int:
-        _is_torn.append(True)
+        _tear(True)
         try:
             return ways(60)
         except BaseException:

@@ -1,12 +1,17 @@
 """A call that never ends is made only while all replicas can vote, and must change nothing."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from quorate.core.ports import Context
 from quorate.core.quorum import quorums_of
 from quorate.errors import CallAborted, RequestTimeout
-from quorate.lab.chaos.endless_calls import EndlessCalls
+from quorate.features import GUARDED_CALLS
+from quorate.lab.chaos.endless_calls import SOURCE, EndlessCalls
 from quorate.lab.chaos.plan import Change, ChangeKind, Fault, Step
 from quorate.lab.chaos.victims import FaultBudget
+from quorate.services.loading import load_service
 
 ABORTED = CallAborted("it was dropped")
 
@@ -43,3 +48,20 @@ def test_only_the_endless_call_fails_and_each_neighbour_counts_once(tmp_path, en
     calls.judge([ABORTED], [1, 2])
     calls.judge([endless], neighbours)
     assert (not calls.problems) == is_right
+
+
+@pytest.mark.parametrize("is_guarded", [True, False])
+def test_a_mistake_that_is_not_refused_is_a_problem(tmp_path, monkeypatch, run, is_guarded):
+    module = tmp_path / f"mistaken_{is_guarded}.py"
+    module.write_bytes(SOURCE)
+    monkeypatch.syspath_prepend(tmp_path)
+    service, calls = load_service(module.stem), EndlessCalls(tmp_path)
+    context = Context(b"c" * 32, 1, b"", 1, state_format=GUARDED_CALLS - (not is_guarded))
+
+    async def invoke(operation, timeout):
+        return service.execute(operation, context)
+
+    calls.mistakes = calls.mistakes if is_guarded else ("id", "variable")
+    for _ in range(20):
+        run(calls._make_mistakes(SimpleNamespace(invoke=invoke)))
+    assert (not calls.problems) == is_guarded

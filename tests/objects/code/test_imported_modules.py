@@ -287,7 +287,7 @@ def test_the_import_system_shows_a_version_the_files_that_it_was_kept_with(view,
 def test_a_version_reads_data_files_beside_its_modules():
     imports = "import fees, pathlib, importlib.resources as resources"
     fee = "int(resources.files(fees).joinpath('a').read_text() + pathlib.Path(__file__).with_name('b').read_text())"
-    write({"till.py": till(imports, fee), "fees/a": "1", "b": "2"}, 0)
+    write({"till.py": till(f"{imports}\nFEE = {fee}"), "fees/a": "1", "b": "2"}, 0)
     assert ask(load_service("till")) == 12
 
 

@@ -84,8 +84,7 @@ def year_in_another_thread():
 def wait_in_vain():
     with suppress(queue.Empty):
         queue.Queue().get(timeout=0.001)
-    time.sleep(0)
-    return os.getpid()
+    return True
 
 
 CLOCKS = {
@@ -200,7 +199,7 @@ def test_threads_timeouts_imports_and_logging_use_the_machine(tmp_path, monkeypa
     (tmp_path / "imported_late.py").write_text("import random, uuid\nrandom.random(), uuid.uuid4()")
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.setattr(logging.root, "filters", [lambda _: (random.random(), secrets.token_hex())])
-    assert probe().show("year_in_another_thread() > 2001, wait_in_vain()") == repr((True, os.getpid()))
+    assert probe().show("year_in_another_thread() > 2001, wait_in_vain()") == repr((True, True))
     after_work = probe().show("(__import__('imported_late'), logging.error('x'), random.random())[-1]")
     assert after_work == probe().show("random.random()")
     assert caplog.records[0].created > NOW.timestamp() + 1

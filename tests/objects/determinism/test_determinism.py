@@ -141,7 +141,7 @@ def test_the_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     names = ("clean_of_check", "bad_of_check")
-    for name, body in zip(names, ("self.x += 1", "return os.getpid()"), strict=True):
+    for name, body in zip(names, ("self.x += 1", "return threading.get_native_id()"), strict=True):
         (tmp_path / f"{name}.py").write_text(
             f"{HEAD}    def method(self) -> float:\n        {body}\n        return 0.0\n"
         )
@@ -153,7 +153,10 @@ def test_the_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     )
     bad = runner.invoke(cli, ["check", names[1]])
     assert bad.exit_code == 1
-    assert "bad_of_check.py:38: Bad.method looks outside of the cluster (os.getpid): find it out" in bad.output
+    assert (
+        "bad_of_check.py:38: Bad.method looks outside of the cluster (threading.get_native_id): find it out"
+        in bad.output
+    )
     assert "Bad.method answers differently in two processes" in bad.output
     missing = runner.invoke(cli, ["check", "nosuch_of_check"])
     assert (missing.exit_code, "there is no module nosuch_of_check" in missing.output) == (2, True)

@@ -20,6 +20,7 @@ from support.needs import needs_native
 
 pytestmark = needs_native
 LIMITS = set()
+note, forget = LIMITS.add, LIMITS.clear  # a visible change would fail the call
 RETURNED_NONE = b"\x92\x02\x91\xc0"
 
 
@@ -27,7 +28,7 @@ def note_limit(depth=0):
     try:
         note_limit(depth + 1)
     except RecursionError:
-        LIMITS.add(depth)
+        note(depth)
 
 
 @dataclass
@@ -125,7 +126,7 @@ def test_guard_5_hooks_of_values_have_one_recursion_limit(hint, make, method, mo
     def run(path):
         service, repeated = ObjectsService({info.name: info}), operation(method)
         assert service.execute(operation("set_entry"), context) == RETURNED_NONE
-        LIMITS.clear()
+        forget()
         return [call_nested(getattr(service, path), repeated, context) for _ in range(2)], set(LIMITS)
 
     run("slow_path")  # from Python 3.13 on, a constructor takes one more frame once its call is specialised

@@ -29,7 +29,7 @@ def test_fields_and_migrations_are_listed(bank_of):
         'Account.upgrade: migration "cents" will run when each object is next used',
     ]
     bank.switch(AFTER)
-    assert bank.plan(AFTER + "# a comment") == ([], [], [], [], False)
+    assert bank.plan(AFTER + "# a comment") == ([], [], [], [], False, [])
     assert '"cents" is withdrawn' in bank.plan(BEFORE).changes[-1]
 
 

@@ -200,7 +200,7 @@ def test_a_refusal_counts_whatever_its_exception():
 
 
 def test_a_cached_record_gets_one_verdict_in_a_cold_and_in_a_warm_process():
-    TEMPLATES.tagged = None
+    vars(TEMPLATES)["tagged"] = None  # an assignment would have the replica watch it
     for _ in range(2):
         replica = replica_of(Desk)
         replica.open(Desk, "a").from_template()

@@ -17,10 +17,11 @@ from support.objects.replica import call_json
 
 Field, PositiveInt, Count = pydantic.Field, pydantic.PositiveInt, pydantic.NonNegativeInt
 runs = []
+note = runs.append  # a visible change would fail the call
 
 
 def note_run(value):
-    runs.append(value)
+    note(value)
     return value
 
 

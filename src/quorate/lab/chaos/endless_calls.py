@@ -1,4 +1,5 @@
-"""Calls that never end. The replicas must drop each one, answer its neighbours, and keep none of its changes."""
+"""Calls that never end. The replicas must drop each one, answer its neighbours, and keep none of its changes.
+A call that uses its machine or changes its module must fail alone."""
 
 from __future__ import annotations
 
@@ -21,17 +22,27 @@ from quorate.objects.wire.calls import Call, Returned, decode_answer, encode_pla
 CALL_CPU_MS: Final = 1000
 SOURCE: Final = b"""
 
+import itertools as _itertools
 import os as _os
+import sched as _sched
+import time as _time
 
 import quorate as _quorate
 
 _chaos_cache = {"step": 1}
+_chaos_set = _chaos_cache.update  # or the replicas would see the change, and undo it
+_chaos_numbers = _itertools.count()
+_chaos_seen = []
+
+
+class _ChaosTag:
+    pass
 
 
 def _chaos_refresh(work):
-    _chaos_cache["step"] = 0
+    _chaos_set(step=0)
     work()
-    _chaos_cache["step"] = 1
+    _chaos_set(step=1)
 
 
 def _chaos_loop():
@@ -54,6 +65,20 @@ class ChaosCounter:
             sum(range(10**5))
         return self.add()
 
+    def make_mistake(self, kind: str) -> str:
+        self.add()
+        return {
+            "environment": lambda: _os.environ.get("HOME", ""),
+            "file": lambda: open("/proc/self/stat").read(),
+            "process": lambda: str(_os.getpid()),
+            "sleep": lambda: str(_time.sleep(3600)),
+            "id": lambda: str(id(self)),
+            "hash": lambda: str(hash(_ChaosTag())),
+            "repr": lambda: repr(_ChaosTag()),
+            "iterator": lambda: str(next(_chaos_numbers)),
+            "variable": lambda: str(_chaos_seen.append(self.count) or len(_chaos_seen)),
+        }[kind]()
+
     def add_forever(self) -> None:
         while True:
             self.add()
@@ -63,6 +88,10 @@ class ChaosCounter:
 
     def loop_in_c(self) -> None:
         _chaos_refresh(lambda: sum(range(10**15)))
+
+    def sleep_in_library(self) -> None:
+        (scheduler := _sched.scheduler()).enter(3600, 0, int)
+        _chaos_refresh(scheduler.run)
 
     def allocate(self) -> None:
         _chaos_refresh(lambda: [0] * 10**17)
@@ -105,14 +134,32 @@ class EndlessCalls(BaseWorkload):
 
     records: Final = ()
     patient: Final = ()
+    mistakes: tuple[str, ...] = (
+        "environment",
+        "file",
+        "process",
+        "sleep",
+        "id",
+        "hash",
+        "repr",
+        "iterator",
+        "variable",
+    )
 
     def __init__(self, folder: Path, seed: int = 0, *, ends_c_code: bool = False) -> None:
         super().__init__()
-        methods = ["add_forever", "loop_in_cache", "allocate", *(["loop_in_c"] if ends_c_code else [])]
+        methods = [
+            "add_forever",
+            "loop_in_cache",
+            "sleep_in_library",
+            "allocate",
+            *(["loop_in_c"] if ends_c_code else []),
+        ]
         kinds: list[_Kind] = [partial(self._in_write, method) for method in methods]
         kinds += self._in_read, self._in_watch, self._in_timer, self._in_many_calls
         self._kinds = cycle(Random(f"endless calls {seed}").sample(kinds, len(kinds)))
         self._folder = folder
+        self._random = Random(f"mistakes {seed}")
         self._count = 0
         self.problems: list[str] = []
 
@@ -128,6 +175,7 @@ class EndlessCalls(BaseWorkload):
     async def call(self) -> None:
         """Make the next kind of endless call between healthy ones, and check them all."""
         async with connect(self._folder, wait_seconds=0) as client:
+            await self._make_mistakes(client)
             await next(self._kinds)(client)
             await client.access.lift_penalties()  # or the replicas would refuse the next one without running it
 
@@ -143,6 +191,13 @@ class EndlessCalls(BaseWorkload):
         self._count += len(healthy)
         if any(count not in healthy for count in expected):
             self.problems.append(f"the counter of the endless calls answered {healthy}, not {expected}")
+
+    async def _make_mistakes(self, client: AsyncClient) -> None:
+        for kind in self._random.sample(self.mistakes, len(self.mistakes) // 2):
+            answer = await client.invoke(_operation("make_mistake", kind), TIMEOUT_SECONDS)
+            if b"cannot" not in answer:
+                self.problems.append(f"a call with the mistake `{kind}` was not refused: {answer!r}")
+            await self._add(client)
 
     async def _in_write(self, method: str, client: AsyncClient) -> None:
         before, endless, after = await self._outcomes(client, "add", method, "add")
@@ -182,5 +237,5 @@ class EndlessCalls(BaseWorkload):
         return msgspec.msgpack.decode(answer.values[0]) if isinstance(answer, Returned) else answer
 
 
-def _operation(method: str) -> bytes:
-    return encode_plain([Call("ChaosCounter", "counter", method, msgspec.Raw(encode_plain([])))])
+def _operation(method: str, *arguments: str) -> bytes:
+    return encode_plain([Call("ChaosCounter", "counter", method, msgspec.Raw(encode_plain(arguments)))])

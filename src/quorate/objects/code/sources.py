@@ -63,6 +63,12 @@ def files_of(module: Path) -> dict[str, bytes]:
     return {path_below_root(module): own, **others}
 
 
+def named_files_of(module: Path) -> dict[str, bytes]:
+    """Like `files_of`, but without the files that only a dynamic import could reach."""
+    _gather(found := {path_below_root(module): read_source(module)}, root_of(module), read_source, with_mentioned=False)
+    return found
+
+
 def path_below_root(module: Path) -> str:
     """The path by which messages name a module's file: `bank.py`, or `shop/__init__.py`."""
     return module.relative_to(root_of(module)).as_posix()

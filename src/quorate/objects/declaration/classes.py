@@ -358,6 +358,11 @@ class ClassInfo:
         return sorted(self.modules - sys.modules.keys())
 
     @cached_property
+    def imported(self) -> dict[str, ModuleType]:
+        """The modules that this version imports at its start. Which others a replica has depends on its past."""
+        return {name: sys.modules[name] for name in self.modules if name in sys.modules}
+
+    @cached_property
     def unsorted_loop(self) -> str:
         """A warning if a method seems to iterate over a set whose order differs between replicas; else empty."""
         return unsorted_loop(self.cls.__name__, self.types, self.sources)
@@ -426,6 +431,7 @@ class ClassInfo:
             self.upgrades_without_result,
             self.indexed_maps,
             self.unimported,
+            self.imported,
             self.unannotated,
             self.unsorted_loop,
             self.problem,

@@ -108,6 +108,25 @@ class _OfRandom(Snapshot):
         return [self.value.getstate()]
 
 
+class OfVariable(Snapshot):
+    """A snapshot of what one name of a module is bound to."""
+
+    def __init__(self, names: dict[str, Any], name: str) -> None:
+        self._name: Final = name
+        super().__init__(names)
+
+    def views(self) -> Iterable[Iterable[Any]]:
+        return (_View(self._parts),)
+
+    def put_back(self) -> None:
+        self.value[self._name] = self.parts[0]
+        if self.parts[0] is _END:
+            del self.value[self._name]
+
+    def _parts(self) -> list[Any]:
+        return [self.value.get(self._name, _END)]
+
+
 class OfClass(Snapshot):
     """A snapshot of a class's attributes. Special names count only if they are methods, because Python adds others such
     as `__slotnames__` lazily."""

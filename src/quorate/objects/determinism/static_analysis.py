@@ -10,10 +10,11 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from quorate.objects.determinism.outline import Function, Outline
+from quorate.objects.determinism.outline import Function, Outline, tree_of
 
 
 class Finding(NamedTuple):
@@ -26,9 +27,15 @@ class Finding(NamedTuple):
     remedy: str
     file: str = ""
     """The file's path, relative to the import root."""
+    is_sure: bool = False
+    """Whether it is wrong whenever that line runs, so that new code is refused."""
 
     def __str__(self) -> str:
         return f"{self.place} {self.reason}: {self.remedy}"
+
+    def located(self) -> str:
+        """The finding after its file and line."""
+        return f"{self.file}:{self.line}: {self}"
 
 
 _CLOCK: Final = ("reads the clock of the machine", "call quorate.now() in a method")
@@ -68,14 +75,25 @@ _NAMES: Final = {
     **dict.fromkeys(("sys.stdout", "sys.stderr")),
 }
 """(reason, remedy) by function or module name. The longest matching name wins."""
+_SURE: Final = re.compile(
+    r"open|input|id|time\.sleep|uuid\.uuid[14]|secrets\.(token_\w+|choice|rand\w+)|platform\.node|getpass\.getuser"
+    r"|os\.(environ\b.*|getenv|urandom|getp?pid|getcwd|listdir|scandir|walk|stat|uname|system|path\.(exists|isfile|isdir))"
+    r"|socket\.(gethostname|create_connection)|subprocess\.(run|call|check_\w+|Popen)|urllib\.request\.urlopen"
+    r"|(requests|httpx)\.(get|post|put|patch|delete|request)"
+)
+"""The names that have no harmless use in a call. Others do, as `os.path.join` and `http.HTTPStatus`."""
+_PLAIN: Final = re.compile(r"[\[{]|(collections\.)?(list|dict|set|deque|defaultdict|Counter|OrderedDict)\(")
+"""The start of an expression that makes a plain collection. A library's object, such as a metric, may be changed."""
+_NOT_IN_CALLS: Final = re.compile(r"(static|class)method|__(hash|deepcopy|del)__")
 _SHOW_ORDER: Final = frozenset(
     {"list", "tuple", "iter", "next", "enumerate", "zip", "map", "filter", "str", "repr", "dict.fromkeys", "reversed"}
 )
 """Functions whose result depends on the iteration order of their argument."""
 _HIDE_ORDER: Final = frozenset({"sorted", "sum", "min", "max", "len", "any", "all", "set", "frozenset"})
 _STILL_SETS: Final = frozenset({"union", "intersection", "difference", "symmetric_difference", "copy"})
-_CHANGE: Final = frozenset(
+MUTATORS: Final = frozenset(
     {"append", "extend", "insert", "add", "update", "pop", "popitem", "remove", "discard", "clear", "setdefault"}
+    | {"sort", "reverse", "appendleft", "extendleft", "popleft", "rotate", "move_to_end", "subtract"}
 )
 _OF_COLLECTIONS: Final = frozenset({*dir(dict), *dir(list), *dir(set)})
 _HOOKS: Final = ("__init__", "__post_init__", "__attrs_post_init__", "model_post_init")
@@ -94,6 +112,16 @@ def examine_files(sources: Mapping[str, str | bytes]) -> list[Finding]:
     """Return the findings in all of a service's files. *sources* is keyed by path."""
     found = {finding for module, cls in replicated_classes(sources) for finding in _examine_class(module, cls, set())}
     return sorted(found, key=lambda finding: (finding.file, finding))
+
+
+def mistakes_in(sources: Mapping[str, bytes]) -> list[Finding]:
+    """Return the findings that are sure. Files with syntax errors are left to the import."""
+    parsed = {}
+    for file, source in sources.items():
+        with suppress(SyntaxError, ValueError, RecursionError):
+            tree_of(source)
+            parsed[file] = source
+    return [finding for finding in examine_files(parsed) if finding.is_sure]
 
 
 def replicated_classes(sources: Mapping[str, str | bytes]) -> list[tuple[Outline, ast.ClassDef]]:
@@ -133,17 +161,28 @@ def _examine_class(module: Outline, cls: ast.ClassDef, listed: set[str]) -> Iter
     decorators = (home.name_of(one) for home, known in module.lineage(cls) for one in known.decorator_list)
     is_local = "quorate.local_values" in decorators
     unagreed = {one for one in titles if is_local or one.name.removeprefix("upgrade_") in fields.keys() - {one.name}}
+    certain = [one for one in titles if one.name.isidentifier() and _runs_in_calls(one)]  # no defaults of fields
+    readers: dict[Function, tuple[_Reader, list[Finding]]] = {}
     while waiting:
         home, function = waiting.pop()
         is_agreed = function not in unagreed and not isinstance(function, _Constant)
         reader = _Reader(home, function, titles[function], fields)
-        yield from reader.read(is_agreed=is_agreed)
+        readers[function] = reader, list(reader.read(is_agreed=is_agreed, is_local=is_local))
         listed |= reader.listed
         for home, called in reader.called:
             if called not in titles or not (is_agreed or called in unagreed):
                 titles.setdefault(called, f"{titles[function].removesuffix(',')}, by {called.name},")
                 unagreed |= set() if is_agreed else {called}
                 waiting.append((home, called))
+    for function in certain:  # other functions are reached by a guess, or run at import
+        certain += [one for one in readers[function][0].called_by_name if one not in certain and _runs_in_calls(one)]
+    for function, (_, findings) in readers.items():
+        yield from (one._replace(is_sure=one.is_sure and function in certain) for one in findings)
+
+
+def _runs_in_calls(function: Function) -> bool:
+    """Whether a method or a helper is sure to be under the rules of a call. A class method may be only for clients."""
+    return not any(map(_NOT_IN_CALLS.fullmatch, (function.name, *map(ast.unparse, function.decorator_list))))
 
 
 class _Constant(ast.FunctionDef):
@@ -162,6 +201,8 @@ class _Reader:
         for node in ast.walk(function):
             if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
                 self._locals.add(node.id)
+            elif isinstance(node, ast.arg | ast.MatchAs | ast.MatchStar | Function) and node is not function:
+                self._locals.add(getattr(node, "arg", None) or getattr(node, "name", ""))
         self._contexts: set[str] = set()
         """Local variables that hold the `decimal` context."""
         for node in ast.walk(function):
@@ -171,6 +212,7 @@ class _Reader:
                 self._contexts |= names if self._calls(node.value, "decimal.getcontext") else set()
         self._has_own_context = any(self._calls(node, "decimal.localcontext") for node in ast.walk(function))
         self.called: list[tuple[Outline, Function]] = []
+        self.called_by_name: list[Function] = []
         self.listed: set[str] = set()
         """Set-valued fields whose iteration order is observable."""
         self._hidden: set[int] = set()
@@ -178,7 +220,7 @@ class _Reader:
         self._inner: set[int] = set()
         """Ids of nodes that are the prefix of a longer name, like `os.environ` in `os.environ.get`."""
 
-    def read(self, *, is_agreed: bool) -> Iterator[Finding]:
+    def read(self, *, is_agreed: bool, is_local: bool) -> Iterator[Finding]:
         """Yield the findings in the function's defaults and body. With *is_agreed*, the body may use clocks."""
         defaults = filter(None, (*self._function.args.defaults, *self._function.args.kw_defaults))
         for statement in (*defaults, *self._function.body):
@@ -190,7 +232,31 @@ class _Reader:
                 for reason, remedy in self._doubts(node):
                     line = getattr(node, "lineno", self._function.lineno)
                     if remedy not in harmless:
-                        yield Finding(line, self._title, reason, remedy, self._module.file)
+                        is_sure = statement in self._function.body and self._is_sure(node, is_local)
+                        yield Finding(line, self._title, reason, remedy, self._module.file, is_sure)
+
+    def _is_sure(self, node: ast.AST, is_local: bool) -> bool:
+        match node:
+            case ast.Attribute() | ast.Name():
+                return not is_local and bool(_SURE.fullmatch(self._module.name_of(node)))
+            case ast.Global():
+                return not self._locals.isdisjoint(node.names)
+            case ast.Call(func=ast.Name(id="next"), args=[first, *_]):
+                return self._is_variable(first)
+            case ast.Call(func=ast.Attribute(value=changed, attr=name)) if name in MUTATORS:
+                return self._is_plain(changed)
+            case (
+                ast.Assign(targets=[ast.Subscript(value=changed)]) | ast.AugAssign(target=ast.Subscript(value=changed))
+            ):
+                return self._is_plain(changed)
+        return False
+
+    def _is_variable(self, node: ast.expr) -> bool:
+        return (found := self._definition_of(node)) is not None and isinstance(found[1], ast.Assign | ast.AnnAssign)
+
+    def _is_plain(self, node: ast.expr) -> bool:
+        value = getattr((self._definition_of(node) or (None, None))[1], "value", None)
+        return value is not None and bool(_PLAIN.match(ast.unparse(value)))
 
     def _doubts(self, node: ast.AST) -> Iterator[tuple[str, str]]:
         match node:
@@ -227,10 +293,13 @@ class _Reader:
         match self._definition_of(node.func):
             case (home, ast.FunctionDef() | ast.AsyncFunctionDef() as called):
                 self.called.append((home, called))
+                self.called_by_name.append(called)
             case (home, ast.ClassDef() as cls):
                 self.called += _run_by_constructor(home, cls, node)
         if name == "decimal.setcontext" and not self._has_own_context:
             yield _CONTEXT
+        if name == "next" and node.args and self._is_variable(node.args[0]):
+            yield self._outside(ast.unparse(node.args[0]))
         if name in _HIDE_ORDER:
             self._hidden |= {id(argument) for argument in node.args}
         shows = name in _SHOW_ORDER or (isinstance(node.func, ast.Attribute) and node.func.attr in ("join", "fromkeys"))
@@ -241,7 +310,7 @@ class _Reader:
         self.called += self._run_by_class_method(node.func, node)
         if node.func.attr == "pop" and not node.args and self._is_set(node.func.value):
             yield self._order_of(node.func.value)
-        elif node.func.attr in _CHANGE:
+        elif node.func.attr in MUTATORS:
             yield from self._of_change(node.func.value)
 
     def _run_by_class_method(self, method: ast.Attribute, call: ast.Call) -> Iterator[tuple[Outline, Function]]:

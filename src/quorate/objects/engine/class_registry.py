@@ -15,6 +15,7 @@ from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.determinism.agreed_values import PATCHES
 from quorate.objects.determinism.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
+from quorate.objects.determinism.own_modules import guard_modules
 from quorate.objects.engine.class_values import ClassValues
 from quorate.objects.engine.declarations import pydantic_types_in, records_within
 from quorate.objects.engine.permissions import checks_of, kept_by, shortcuts_of
@@ -75,7 +76,7 @@ class ClassRegistry:
             else:
                 stored = self._in_force(info, name, is_lenient=is_lenient)
             self.classes[name] = self._with_checks(stored)
-        self.class_values: Final = ClassValues([one for one in infos.values() if not (one.is_battery or is_lenient)])
+        self.class_values: Final = self._watch([one for one in infos.values() if not (one.is_battery or is_lenient)])
         self._by_class: Final = {
             one.info.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
         }
@@ -133,6 +134,16 @@ class ClassRegistry:
     def has_separate_draws(self) -> bool:
         """Whether each package has its own stream of `random`, rather than that of `quorate.random()`."""
         return self.catalogue.version_format >= features.SEPARATE_DRAWS
+
+    @cached_property
+    def _guarded_packages(self) -> frozenset[str]:
+        is_guarded = self.catalogue.version_format >= features.GUARDED_CALLS
+        return self.own_packages - {"quorate"} if is_guarded else frozenset()
+
+    @property
+    def guarded_packages(self) -> frozenset[str]:
+        """The packages whose code cannot use the machine. An earlier version's migration may have had that right."""
+        return self._guarded_packages if self._version == (self.catalogue.version or "") else frozenset()
 
     @cached_property
     def _needs_patches(self) -> bool:
@@ -223,6 +234,10 @@ class ClassRegistry:
         if cls not in self._by_class:
             raise LookupError(f"the service has no replicated class {cls.__name__}: import it in the service's module")
         return self._by_class[cls]
+
+    def _watch(self, infos: list[ClassInfo]) -> ClassValues:
+        modules = {name: module for info in infos for name, module in info.imported.items()}
+        return ClassValues(infos, guard_modules(modules, infos[0].sources) if infos and self._guarded_packages else ())
 
     def _with_checks(self, stored: StoredClass) -> StoredClass:
         if self.has_plain_records:

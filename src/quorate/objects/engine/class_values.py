@@ -1,5 +1,5 @@
 """Rejects calls that modify a replicated class itself: a method, a constant, or a field's default. Classes are not
-stored, so a restarted replica would diverge."""
+stored, so a restarted replica would diverge. The same holds for the variables of their modules."""
 
 from __future__ import annotations
 
@@ -9,14 +9,15 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from enum import Enum
 from io import IOBase
 from random import Random
-from types import FunctionType, SimpleNamespace
+from types import FunctionType, ModuleType, SimpleNamespace
 from typing import Any, Final, NamedTuple
 
 from quorate.objects.containers.base import Container
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.determinism.decimal_context import CHANGED_CONTEXT, Noted, note_context, put_context_back
 from quorate.objects.determinism.default_arguments import CHANGED_DEFAULT, defaults_of
-from quorate.objects.determinism.snapshots import OfClass, Snapshot, Watch, snapshots_of
+from quorate.objects.determinism.own_modules import CHANGED_VARIABLE, Variable
+from quorate.objects.determinism.snapshots import OfClass, OfVariable, Snapshot, Watch, snapshots_of
 from quorate.objects.rows import MemoryRows
 from quorate.objects.values.codec import ATOMS
 from quorate.objects.values.instances import layout_of
@@ -41,9 +42,9 @@ _OF_PYTHON: Final = ("builtins", "typing", "abc")
 
 
 class _Member(NamedTuple):
-    """An attribute of a class."""
+    """An attribute of a class, or a variable of a module."""
 
-    cls: type
+    cls: type | ModuleType
     fields: Collection[str]
     name: str
     value: Any
@@ -52,6 +53,8 @@ class _Member(NamedTuple):
 
     def refusal(self) -> TypeError:
         value = self.value
+        if isinstance(self.cls, ModuleType):
+            return TypeError(CHANGED_VARIABLE.format(name=self.name))
         if self.is_argument:
             return TypeError(CHANGED_DEFAULT.format(name=f"{self.cls.__name__}.{self.name}"))
         if hasattr(type(value), "__get__"):
@@ -85,8 +88,9 @@ class ClassValues:
 
     _decimal: Noted
 
-    def __init__(self, infos: Sequence[ClassInfo]) -> None:
+    def __init__(self, infos: Sequence[ClassInfo], variables: Sequence[Variable] = ()) -> None:
         self._infos: Final = infos
+        self._variables: Final = variables
         self._modules: Final = {name for info in infos for name in info.modules}
         self._importing: Final = [info for info in infos if info.unimported]
         self._note()
@@ -128,6 +132,9 @@ class ClassValues:
         seen: dict[int, Any] = {}
         for member in (*members, *_descriptors_of_records(self._infos)):
             self._note_parts(member, seen)
+        for module, name, is_assigned in self._variables:
+            self._note_parts(member := _Member(module, (), name, vars(module).get(name)), seen)
+            self._values += [(member, OfVariable(vars(module), name))] if is_assigned else []
         self._watch_again()
 
     def _note_parts(self, member: _Member, seen: dict[int, Any]) -> None:
@@ -142,7 +149,7 @@ class ClassValues:
             if isinstance(value, tuple | frozenset):
                 waiting += value
             elif isinstance(value, Iterator) and not isinstance(value, IOBase):
-                self._iterators.append(member)
+                self._iterators += [] if isinstance(member.cls, ModuleType) else [member]  # or every call would fail
             elif self._is_looked_into(value):
                 snapshots, layout = snapshots_of(value), layout_of(type(value))
                 waiting += (part for one in snapshots for part in one.parts)

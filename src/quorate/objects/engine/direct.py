@@ -97,8 +97,9 @@ class DirectHost:
     setting a timer, aborts the call so that Python runs it again.
     """
 
-    def __init__(self, service: Service, context: Context, has_agreed_values: bool) -> None:
-        self.has_agreed_values: Final = has_agreed_values
+    def __init__(self, service: Service, context: Context, registry: ClassRegistry) -> None:
+        self.has_agreed_values: Final = registry.has_agreed_values
+        self.guarded_packages: Final = registry.guarded_packages
         self._service, self._context = service, context
         self.token_floor: Final = service.token_floor
         self.owner_of: Final = service.authority.owner_of
@@ -121,6 +122,7 @@ class DirectHost:
         raise _NeedsPython
 
     next_seed = generator_of = is_library = open = name_of = set_timer = cancel_timer = queue_of = timer_rows = leave
+    note_default_repr = leave
     hashes = reply_bytes_max = time_offset = property(leave)
 
 
@@ -138,7 +140,7 @@ class Request(NamedTuple):
 
 def begin_request(registry: ClassRegistry, context: Context, service: Service) -> Request:
     """Create the state that the native fast-path calls of one context share."""
-    host, guard = DirectHost(service, context, registry.has_agreed_values), registry.class_values
+    host, guard = DirectHost(service, context, registry), registry.class_values
     call_context = CallContext(context, host)
     registry.begin_call()
     return Request(

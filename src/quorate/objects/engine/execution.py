@@ -20,7 +20,7 @@ from quorate import features
 from quorate.contract.authority import Authority
 from quorate.contract.hooks import Positions
 from quorate.core.ports import Context
-from quorate.objects.call_context import LOCAL_VALUES, is_refusal
+from quorate.objects.call_context import FIXED_ADDRESS, LOCAL_VALUES, is_refusal
 from quorate.objects.containers.base import draft_of
 from quorate.objects.containers.names import Names
 from quorate.objects.coordination.lock_queues import QUEUE, QueueRow, has_queue, is_disposable
@@ -73,6 +73,7 @@ _NOT_MADE: Final = (
     "{cls} {name!r} does not exist yet, and `{field}` gets its value when it is created: first call a method "
     "without `@quorate.reads`"
 )
+_DEFAULT_REPR: Final = "a call cannot store or return the address in a default `repr`: give the class a `__repr__`"
 _DUE_MAX: Final = 1 << 62
 ROW_WORK: Final = 10_000
 BYTE_WORK: Final = 50
@@ -152,6 +153,7 @@ class Execution:
         self.reply_bytes_max: Final = service.reply_bytes_max
         self.owner_of = service.authority.owner_of
         self._load_work = 0
+        self._has_default_repr = False
         self._generators: dict[str, Random] = {}
         self._called: type | None = None
         """The class that the client or the timer has called."""
@@ -162,6 +164,15 @@ class Execution:
     def has_agreed_values(self) -> bool:
         """Whether clocks and `random` give the agreed values in the current call."""
         return self._registry.has_agreed_values and not hasattr(self._called, LOCAL_VALUES)
+
+    @property
+    def guarded_packages(self) -> frozenset[str]:
+        """The packages whose code cannot use the machine."""
+        return self._registry.guarded_packages
+
+    def note_default_repr(self) -> None:
+        """Have the results and changes of this operation searched for a default `repr`."""
+        self._has_default_repr = True
 
     def generator_of(self, package: str) -> Random | None:
         """Return the operation's generator for a package's calls of `random`, or None if that is `quorate.random()`.
@@ -316,6 +327,8 @@ class Execution:
                 self._store(owners := codec.Owners())
             finally:
                 self._refuse_changed_module_values(stored, owners)
+        if self._has_default_repr and FIXED_ADDRESS in repr((result, self._rows.changed)):
+            raise RuntimeError(_DEFAULT_REPR)
         return result
 
     def _refuse_changed_module_values(self, stored: StoredClass, owners: codec.Owners | None) -> None:

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from quorate import features
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.fingerprints import name_of_migration
+from quorate.objects.determinism.static_analysis import mistakes_in
 from quorate.objects.engine.declarations import unenforceable, unsupported_annotations
 from quorate.objects.engine.losses import hidden_by_properties
 from quorate.objects.schema.class_attributes import removed_attributes, unannotated_attributes
@@ -50,6 +51,8 @@ class Plan(NamedTuple):
     it, like a class's field without default."""
     may_lose_values: bool = False
     """Whether one of the warnings is about a field, an enum member or a migration that would be lost or misread."""
+    mistakes: Sequence[str] = ()
+    """Sure findings of `quorate check` that the version in force lacks. The commands refuse them."""
 
 
 def plan_upgrade(
@@ -85,7 +88,11 @@ def plan_upgrade(
     changes += _new_rules(before, after, own.values())
     if version == before.version and before.version_format < features.VERSION_FORMAT <= state_format:
         warnings.append(_OLD_RULES.format(version=version, state_format=state_format))
-    return Plan(changes, warnings + losses + unsorted_sets(infos), objections, unreadable, bool(losses))
+    found = mistakes_in(next(iter(own.values())).sources) if own and version != before.version else []
+    known = {(one.place, one.reason) for one in mistakes_in(sources)} if found else set()
+    warnings += [*losses, *unsorted_sets(infos), *(one.located() for one in found)]
+    mistakes = [one.located() for one in found if (one.place, one.reason) not in known]
+    return Plan(changes, warnings, objections, unreadable, bool(losses), mistakes)
 
 
 def _removed_members(before: Catalogue, after: Catalogue) -> Iterator[str]:
@@ -103,6 +110,8 @@ def _new_rules(before: Catalogue, after: Catalogue, infos: Iterable[ClassInfo]) 
         changes.append("clocks and `random` give agreed values in methods from this version on, and entropy is refused")
     elif before.version_format < features.SEPARATE_DRAWS <= after.version_format:
         changes.append("`random` no longer shares its numbers with `quorate.random()` from this version on")
+    if before.version_format < features.GUARDED_CALLS <= after.version_format:
+        changes.append("methods cannot use their machine, or change a module's variable, from this version on")
     is_hiding_new = before.version_format < features.EXCLUDED_FIELDS <= after.version_format
     types = (method.returns for info in infos for method in info.methods.values())
     for cls in sorted(set(classes_of(types)), key=lambda cls: cls.__name__) if is_hiding_new else ():

@@ -20,6 +20,8 @@ _SCRIPT: Final = "while true do redis.call('INCR', KEYS[1]) end"
 class EndlessScripts(EndlessCalls):
     """Runs a script that never ends between two increments of its counter."""
 
+    mistakes = ()
+
     def __init__(self, folder: Path) -> None:
         super().__init__(folder)
         self._kinds = cycle([partial(self._in_write, _SCRIPT)])

@@ -1,0 +1,266 @@
+"""A method's own code cannot use its machine or change its module. Such a call fails alone."""
+
+import gettext
+import os
+import shutil
+import signal
+import sys
+import threading
+import zoneinfo
+from datetime import UTC, datetime
+from time import sleep, time
+
+import pytest
+
+import quorate
+from quorate import features
+from quorate.objects.determinism.agreed_values import PATCHES
+from quorate.objects.determinism.static_analysis import examine
+from quorate.runtime.interrupts import _is_in_user_code
+from quorate.testing import LocalCluster
+
+HEAD = """
+import copy, functools, glob, itertools, json, logging, os, random, socket, time, warnings, zoneinfo, quorate
+from collections import deque
+from dataclasses import dataclass
+from os import getpid as pid
+from pathlib import Path
+
+total, DICE, FEES, log = 0, random.Random(1), {"low": 1}, logging.getLogger("bank")
+numbers = itertools.count(1)
+SEEN = {"all": []}
+RECENT = deque()
+TABLE = {}
+
+class Tag:
+    size = 0
+
+class Listed(Tag, list): ...
+
+class Node:
+    def __hash__(self): return id(self)
+
+@dataclass
+class Entry:
+    tag: object
+
+def fill():
+    TABLE[1] = 1
+
+@functools.cache
+def double(number):
+    return 2 * number
+
+fill()
+SHARED = Tag()
+
+@quorate.replicated
+class Account:
+    note: str = ""
+
+    def touch(self) -> str:
+        self.note += "."
+        return self.note
+
+"""
+MISTAKES = {
+    "os.environ['PATH']": "the environment",
+    "os.getenv('LANG')": "the environment",
+    "dict(os.environ)": "the environment",
+    "open(__file__).close()": "files",
+    "Path(__file__).read_text()": "files",
+    "Path('x').exists()": "files",
+    "Path.cwd()": "files",
+    "os.path.isfile('x')": "files",
+    "glob.glob('*')": "files",
+    "pid()": "process",
+    "socket.gethostname()": "process",
+    "time.sleep(0)": "call_later",
+    "id(self)": "address",
+    "sorted([Tag()], key=id)": "address",
+    "hash((1, Tag()))": "address",
+    "self.note = f'{Tag()}'": "give the class a `__repr__`",
+    "return str([Entry(Tag())])": "give the class a `__repr__`",
+    "next(numbers)": "variable `numbers`",
+    "global total; total += 1": "variable `total`",
+    "global fresh; fresh = 1": "variable `fresh`",
+    "SEEN['all'].append(1)": "variable `SEEN`",
+    "del SEEN['all']": "variable `SEEN`",
+    "RECENT.appendleft(1)": "variable `RECENT`",
+    "SHARED.size += 1": "variable `SHARED`",
+    "DICE.random()": "variable `DICE`",
+}
+HARMLESS = {
+    "return str(Path('a') / os.path.join('b', 'c'))": "a/b/c",
+    "return str(zoneinfo.ZoneInfo.no_cache('Europe/Berlin')) or self.open": "Europe/Berlin",
+    "log.warning('%s', Tag()); print(Tag()); return 'logged'": "logged",
+    "return str((hash((1, 2)) == (1, 2).__hash__(), len({Node(), copy.deepcopy(Node())})))": "(True, 2)",
+    "return str(Listed([1]))": "[1]",
+    "return str(double(2) + FEES['low'] + TABLE[1])": "6",
+    "SEEN = {}; SEEN[1] = 1; return str(SEEN)": "{1: 1}",
+    "import colorsys, mimetypes; return mimetypes.MimeTypes().guess_type('a.html')[0]": "text/html",
+    "try: [].index(Tag())\n    except ValueError: return 'absent'": "absent",
+}
+
+
+def method(body, result="str | None"):
+    return f"def act(self) -> {result}:\n    self.note += '!'\n    {body}"
+
+
+def assert_unchanged(module):
+    assert (module.total, module.SEEN, list(module.RECENT), vars(module.SHARED)) == (0, {"all": []}, [], {})
+    assert not hasattr(module, "fresh")
+
+
+@pytest.mark.parametrize("body", MISTAKES)
+def test_a_mistake_fails_its_call_and_changes_nothing(bank_of, body):
+    bank = bank_of(method(body), HEAD)
+    for note in ".", "..":  # an object that exists can take the fast path
+        with pytest.raises((RuntimeError, TypeError), match=MISTAKES[body]):
+            bank["a"].act()
+        assert bank["a"].touch() == note
+    assert_unchanged(sys.modules[bank.path.stem])
+
+
+@pytest.mark.parametrize("body", HARMLESS)
+def test_what_is_harmless_still_works(bank_of, body):
+    bank = bank_of(method(body), HEAD)
+    assert [bank["a"].act(), bank["a"].act()] == [HARMLESS[body]] * 2
+    assert not any(one.is_sure for one in examine(bank.path.read_text()))
+
+
+@pytest.mark.parametrize("body", [body for body, error in MISTAKES.items() if "variable" not in error])
+def test_local_values_opts_out(bank_of, body):
+    bank = bank_of(method(body), HEAD.replace("@quorate.replicated", "@quorate.local_values\n@quorate.replicated"))
+    bank["a"].act()
+    assert not any(one.is_sure for one in examine(bank.path.read_text()))
+
+
+def test_a_version_in_force_keeps_its_rights(bank_of):
+    source = method("SEEN[id(self)] = next(numbers); return f'{os.getenv(\"PATH\")}'")
+    bank = bank_of(source, HEAD)
+    bank.state_format = features.GUARDED_CALLS - 1
+    bank["a"].touch()
+    bank.state_format = features.GUARDED_CALLS
+    bank.restart()
+    assert bank["a"].act() == os.environ["PATH"]
+    assert "cannot use their machine" in bank.plan(source + "  # edited", HEAD).changes[-1]
+    bank.switch(source + "  # edited", HEAD)
+    with pytest.raises((RuntimeError, TypeError)):
+        bank["a"].act()
+    bank.service.revert()
+    assert bank["a"].act() == os.environ["PATH"]
+
+
+def test_the_migration_of_an_earlier_version_keeps_its_rights(bank_of):
+    bank = bank_of("pass", HEAD)
+    bank.state_format = features.GUARDED_CALLS - 1
+    bank["a"].touch()
+    bank.switch("def upgrade(self, old):\n    self.note = str(Path(__file__).exists())", HEAD)
+    bank.state_format = features.GUARDED_CALLS
+    bank.switch("pass  # edited", HEAD)
+    assert bank["a"].touch() == "True."
+
+
+def test_a_variable_of_another_module_is_watched(bank_of, tmp_path):
+    (tmp_path / "tally_of_mistakes.py").write_text("SEEN = []\nlimit = 1\n")
+    head = HEAD + "    def lift(self) -> None:\n        tally.limit = 2\n"
+    bank = bank_of(method("tally.SEEN.append(1)"), "import tally_of_mistakes as tally" + head)
+    for call in bank["a"].act, bank["a"].lift:
+        with pytest.raises(TypeError, match="the module's variable"):
+            call()
+    assert [getattr(sys.modules["tally_of_mistakes"], name) for name in ("SEEN", "limit")] == [[], 1]
+
+
+def test_constants_and_loggers_are_not_watched(bank_of):
+    bank = bank_of(method("log.handlers.clear(); return str((FEES.get('low'), TABLE[1], SHARED.size))"), HEAD)
+    bank["a"].act()
+    assert not bank.service.active.registry.class_values._values
+
+
+LIBRARY = """
+import gettext, os, time
+
+def work():
+    time.sleep(0), id(work), os.getpid(), os.environ.copy(), open(__file__).close()
+    return gettext.find("days", os.path.dirname(__file__))
+"""
+
+
+@pytest.mark.parametrize("state_format", [features.GUARDED_CALLS - 1, features.GUARDED_CALLS])
+def test_a_library_keeps_its_access_but_sees_no_language(bank_of, tmp_path_factory, monkeypatch, state_format):
+    site = tmp_path_factory.mktemp("site")
+    (site / f"days_{state_format}.py").write_text(LIBRARY)
+    (german := site / "de" / "LC_MESSAGES" / "days.mo").parent.mkdir(parents=True)
+    german.touch()
+    monkeypatch.setattr(sys, "path", [*sys.path, str(site)])
+    monkeypatch.setenv("LANGUAGE", "de")
+    bank = bank_of(method(f"import days_{state_format} as days; return days.work()"), HEAD)
+    bank.state_format = state_format
+    assert bank["a"].act() == (None if state_format >= features.GUARDED_CALLS else str(german))
+    assert gettext.find("days", site) == str(german)
+
+
+def test_the_standard_library_still_knows_what_its_functions_support(tmp_path):
+    (tmp_path / "link").symlink_to(zoneinfo.__file__)
+    PATCHES.apply()
+    assert os.stat in os.supports_follow_symlinks
+    shutil.copy2(tmp_path / "link", tmp_path / "copy", follow_symlinks=False)
+    PATCHES.remove()
+    assert os.stat in os.supports_follow_symlinks
+
+
+def test_a_replica_can_interrupt_a_patched_sleep():
+    def look(_, frame):
+        if frame.f_code.co_name == "call":  # the signal may come before the sleep
+            raise InterruptedError(_is_in_user_code(frame))
+
+    PATCHES.apply()
+    main, is_over, before = threading.get_ident(), threading.Event(), signal.signal(signal.SIGUSR1, look)
+
+    def wake():
+        while not is_over.wait(0.01):
+            signal.pthread_kill(main, signal.SIGUSR1)
+
+    (waker := threading.Thread(target=wake)).start()
+    try:
+        with pytest.raises(InterruptedError, match="True"):
+            sleep(3600)
+    finally:
+        is_over.set()
+        waker.join()
+        signal.signal(signal.SIGUSR1, before)
+
+
+@quorate.replicated
+class Deadlines(quorate.Queue[float]):
+    @quorate.reads
+    def size(self) -> int:
+        return sum(due > time() for due, _ in self.waiting.values())
+
+    def sizes(self) -> tuple[int, int]:
+        return self.size(), len(self)
+
+
+def test_a_frame_of_a_battery_does_not_change_the_clock():
+    queue = LocalCluster(now=datetime(2001, 1, 1, tzinfo=UTC)).open(Deadlines, "a")
+    queue.put(datetime(2002, 1, 1, tzinfo=UTC).timestamp())
+    assert queue.sizes() == (1, 1)
+
+
+SURE = (
+    *("os.environ['A']", "os.environ.get('A')", "open('a')", "id(self)", "time.sleep(1)", "pid()", "next(numbers)"),
+    *("global total; total += 1", "SEEN[1] = 1", "RECENT.append(1)", "fill()", "uuid.uuid4()", "requests.post('')"),
+)
+UNSURE = (
+    *("os.path.join('a')", "Path('a')", "hash('a')", "list({'a'})", "self.other = 1", "global total; return total"),
+    *("METRIC.add(1)", "SETTING", "sorted([], key=lambda id: id)", "match {}:\n        case {'id': id}: return id"),
+    "pass\n@classmethod\ndef connect(cls):\n    return os.environ['SHOP']",
+)
+
+
+@pytest.mark.parametrize("body", SURE + UNSURE)
+def test_only_what_cannot_be_right_is_sure(body):
+    top = "\nMETRIC = meter.create_counter('calls')\nSETTING = os.environ['A']\nimport uuid, requests\n"
+    source = HEAD + "".join(f"    {line}\n" for line in method(body).splitlines()) + top
+    assert any(one.is_sure for one in examine(source)) == (body in SURE)
