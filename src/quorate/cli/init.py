@@ -136,21 +136,26 @@ def init(
         return
     if clients:
         raise ConfigurationError("--client is for --renew-certificates; `quorate client add` adds a client")
-    refuse_unenforceable(service)
     if not encrypt_keys and context.get_parameter_source("passphrase_file") is ParameterSource.COMMANDLINE:
         raise ConfigurationError("--passphrase-file encrypts nothing by itself: add --encrypt-keys, or leave it out")
-    load_service(service)
-    refuse_mistakes(service)
+    _check_service(service)
     settings = new_settings(
         request_authentication=request_authentication,
         replica_authentication=replica_authentication,
         durability=durability,
         transport="tls" if tls else "tcp",
     )
-    addresses, passphrase = addresses_of(replicas, hosts, port_base), choose_passphrase() if encrypt_keys else None
+    addresses = addresses_of(replicas, hosts, port_base)
+    passphrase = choose_passphrase() if encrypt_keys else None
     cluster = create_cluster(directory, addresses, service, settings, passphrase, has_application=True)
     say(f"{directory}: {describe_group(replicas)}")
     _explain(cluster)
+
+
+def _check_service(service: str) -> None:
+    refuse_unenforceable(service)
+    load_service(service)
+    refuse_mistakes(service)
 
 
 def _refuse_options(context: click.Context, flag: str, renewed: str, *own: str) -> None:
