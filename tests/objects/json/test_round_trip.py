@@ -13,6 +13,8 @@ from pydantic import Base64Bytes, Base64Str, BaseModel, Field, Json, SecretBytes
 
 import quorate
 from objects.validation.test_against_pydantic import draw_annotation
+from quorate.core.ports import Context
+from quorate.objects.engine.json_calls import encode_call
 from quorate.objects.engine.words import parse_word
 from quorate.testing import LocalCluster
 from support.objects.replica import Replica, call_json
@@ -171,6 +173,17 @@ def test_a_url_keeps_its_text():
     replica.open(cls, "a").save(Issuer(url="https://id.example"))
     assert sent_back(replica, cls) == ({"url": "https://id.example"}, None)
     assert str(replica.open(cls, "a").load().url) == "https://id.example"
+
+
+@pytest.mark.skipif(pydantic.VERSION < "2.12", reason="it always adds the slash")
+def test_the_fingerprint_of_a_url_is_the_same_as_ever_in_format_6():
+    adapter = pydantic.TypeAdapter(pydantic.AnyHttpUrl, config={"url_preserve_empty_path": True})
+    urls = map(adapter.validate_python, ("https://id.example", "https://id.example/"))
+    operations = [encode_call("Desk", "a", "save", {"value": url}) for url in urls]
+    for state_format, count in ((6, 1), (7, 2)):
+        service, context = desk_for(object)[0].service, Context(b"c", 1, b"s", 1, state_format=state_format)
+        caller = service.caller_of(context)
+        assert len({service.canonical_fingerprint(one, caller, context) for one in operations}) == count
 
 
 Item = TypeVar("Item")

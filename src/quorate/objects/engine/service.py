@@ -180,7 +180,11 @@ class ObjectsService(TableService):
         """Return the fingerprint that equal calls share, or nothing if only the same bytes count as a repeat."""
         if context.state_format < features.EQUAL_CALLS or (registry := self.active.prepare(context)) is None:
             return b""
-        form = canonical_form(registry, operation, context.state_format, known)
+        before = set_call_context(CallContext(context, self))  # the state format decides how a URL is read
+        try:
+            form = canonical_form(registry, operation, context.state_format, known)
+        finally:
+            set_call_context(before)
         return b"" if form is None else caller.fingerprint_of(*form)
 
     def _execute(self, operation: bytes, context: Context) -> bytes:
