@@ -103,6 +103,31 @@ def test_a_stored_attribute_of_a_record_is_not_dropped_unasked(bank_of, record):
     assert not bank.plan(source + "  # edited", head).may_lose_values
 
 
+def test_only_the_migration_s_own_code_counts_as_reading_a_field(bank_of):
+    bank = bank_of("balance: int = 0\ndef add(self): self.balance += 1")
+    bank["a"].add()
+    new = "funds: int = 0\nnote: str = ''\ndef state(self): return {'balance': self.funds}\ndef upgrade(self, old): "
+    assert bank.plan(new + "self.note = 'x'").may_lose_values
+    assert not bank.plan(
+        new + "self.funds = self._get(old)\ndef _get(self, old): return old['balance']"
+    ).may_lose_values
+
+
+@pytest.mark.parametrize("field", ["x = None", "x: list = []", "x: quorate.Map = quorate.Map()"])
+def test_a_record_in_a_field_that_does_not_name_it_is_compared_too(bank_of, field):
+    bank = bank_of(source := f"{field}\ndef touch(self): self.x = self.x")
+    bank["a"].touch()
+    assert "Entry in Account.x loses `text`" in bank.plan(source, HEAD.replace("text: str", "words: str")).warnings[0]
+    assert not bank.plan(source + "  # edited").may_lose_values
+
+
+def test_an_attribute_of_post_init_is_not_dropped_unasked(bank_of):
+    head = HEAD.replace("text: str", "text: str\n    def __post_init__(self): self.size = len(self.text)")
+    bank = bank_of(source := "entries: list[Entry] = []\ndef add(self): self.entries.append(Entry('x'))", head)
+    bank["a"].add()
+    assert "loses `size`" in bank.plan(source, head.replace("self.size", "self.length")).warnings[0]
+
+
 def test_classes_and_objections_are_listed(bank_of):
     bank = bank_of(BEFORE)
     assert bank.plan("", HEAD.replace("Account", "Purse")).changes == ["Account: class removed", "Purse: class added"]
@@ -156,7 +181,7 @@ def test_the_plan_names_the_fields_of_records_and_warns_of_a_renaming(bank_of, k
 def test_a_renamed_field_of_the_class_gets_the_same_warning(bank_of):
     bank = bank_of(BEFORE)
     assert "Account loses `euros` and gains `cents`" in bank.plan(BEFORE.replace("euros", "cents")).warnings[0]
-    assert not bank.plan(AFTER).may_lose_values
+    assert not [one for one in bank.plan(AFTER).warnings if "`euros`" in one]
 
 
 def test_a_removed_field_is_a_loss_unless_a_migration_reads_it(bank_of):

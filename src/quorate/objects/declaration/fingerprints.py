@@ -10,7 +10,7 @@ from contextlib import suppress
 from hashlib import sha256
 from typing import Any, Final
 
-from quorate.objects.determinism.outline import Function, Outline, tree_of
+from quorate.objects.determinism.outline import Function, Outline, outlines_of, tree_of
 
 LABEL: Final = "__quorate_migration__"
 """The attribute in which `@quorate.migration` keeps a name."""
@@ -66,10 +66,7 @@ def digests_with_helpers(
     cls: type, migrations: Mapping[str, Callable[..., Any]], sources: Mapping[str, bytes]
 ) -> dict[str, str]:
     """Return a digest per migration, covering its code and all code and constants in *sources* that it uses."""
-    modules: dict[str, Outline] = {}
-    for file, source in sources.items() if migrations else ():
-        with suppress(SyntaxError, ValueError):  # a file that is never imported
-            Outline(file, source, modules)
+    modules = outlines_of(sources) if migrations else {}
     digests = {}
     for target, function in migrations.items():
         parts = [*_helpers_of(inspect.unwrap(function), modules), *_makers_of(cls, target, modules)]
@@ -78,6 +75,13 @@ def digests_with_helpers(
         own = digest_of_code(function)
         digests[target] = _digest([own, *sorted(set(map(_digest, words)))]) if parts else own
     return digests
+
+
+def constants_of(cls: type, migration: Callable[..., Any], sources: Mapping[str, bytes]) -> set[object]:
+    """Return the constants in a migration, and in all that it uses of *sources*."""
+    modules, function = outlines_of(sources), inspect.unwrap(migration)
+    parts = [definition_of(function), *_helpers_of(function, modules), *_overrides_for(cls, function, modules)]
+    return {node.value for part in parts if part for node in ast.walk(part) if isinstance(node, ast.Constant)}
 
 
 def _helpers_of(function: Callable[..., Any], modules: Mapping[str, Outline]) -> list[ast.stmt]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ast
 import sys
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property, lru_cache
 from importlib import import_module
@@ -23,6 +23,15 @@ def tree_of(source: str | bytes) -> ast.Module:
 def module_in(file: str) -> str:
     """Convert a path relative to the import root into a module name."""
     return file.removesuffix("/__init__.py").removesuffix(".py").replace("/", ".")
+
+
+def outlines_of(sources: Mapping[str, bytes]) -> dict[str, Outline]:
+    """Return the outlines of files, by module name."""
+    modules: dict[str, Outline] = {}
+    for file, source in sources.items():
+        with suppress(SyntaxError, ValueError):  # a file that is never imported
+            Outline(file, source, modules)
+    return modules
 
 
 class Outline:

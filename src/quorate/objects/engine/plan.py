@@ -6,14 +6,13 @@ without a new state format.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import product
 from typing import Final, NamedTuple
 
 from quorate import features
-from quorate.objects.declaration.classes import ClassInfo
-from quorate.objects.declaration.fingerprints import name_of_migration
+from quorate.objects.declaration.classes import ClassInfo, is_replicated
+from quorate.objects.declaration.fingerprints import constants_of, name_of_migration
 from quorate.objects.determinism.static_analysis import mistakes_in
 from quorate.objects.engine.declarations import unenforceable, unsupported_annotations
 from quorate.objects.engine.losses import hidden_by_properties
@@ -23,7 +22,8 @@ from quorate.objects.schema.near_misses import misplaced
 from quorate.objects.schema.record_changes import RecordChange, record_changes
 from quorate.objects.schema.type_schemas import becomes_set, records_in, type_schema_of
 from quorate.objects.values.annotations import excluded_fields
-from quorate.objects.values.hints import classes_of
+from quorate.objects.values.hints import ANY, classes_of
+from quorate.objects.values.records import fields_of
 from quorate.objects.values.scopes import Renamed
 
 _OLD_RULES: Final = (
@@ -77,7 +77,7 @@ def plan_upgrade(
             losses += likely_mistakes(history, info)
             attributes = unannotated.get(info.name, [])
             losses += (*comparison.losses(attributes), *comparison.new_sets(attributes), *comparison.repetitions())
-            losses += comparison.lost_attributes(removed_attributes(sources, info.sources))
+            losses += comparison.lost_attributes(removed_attributes(sources, info.sources), attributes)
             unreadable += comparison.unreadable()
             if history.declared is not None and after.classes[name].level <= history.level:
                 losses += hidden_by_properties(name, history.declared.fields, info)
@@ -173,17 +173,21 @@ class _Comparison:
             node = type_schema_of(self._info.types[name], self._info.classes).node
             is_changed = becomes_set(node, self._schemas[name].node) if name in self._schemas else becomes_set(node)
             is_changed |= any(one.has_new_set for one in self._records.get(name, ()))
-            if is_changed and not self._is_migrated(self._target_of(name)):
+            if is_changed and (not self._is_migrated(name) if self._target_of(name) else self._unread([name], "")):
                 yield f"a sequence in {self._title}.{name} becomes a set, and loses its order and duplicates"
 
-    def lost_attributes(self, removed: Mapping[str, list[str]]) -> Iterator[str]:
-        """Report the attributes that records store beside their fields, and have lost. *removed* is by class name."""
-        for name in self._new if removed else ():
+    def lost_attributes(self, removed: Mapping[str, list[str]], unannotated: list[str]) -> Iterator[str]:
+        """Report what `losses` cannot see: a record's attributes beside its fields, and the records in fields that do
+        not name them. *removed* is by class name."""
+        info = self._info
+        for name in dict.fromkeys((*self._new, *unannotated)) if any(removed.values()) else ():
+            declared, target = info.types.get(name, ANY), self._target_of(name)
+            typed = [record.cls for record in records_in(declared, info.classes).values()]
             told = [one for change in self._records.get(name, ()) for one in change.removed]
-            for record in records_in(self._info.types[name], self._info.classes).values():
-                names = [one for one in removed.get(record.name, ()) if one not in told]
-                if lost := self._unread(names, self._target_of(name)):
-                    yield _loss(f"{record.name} in {self._title}.{name}", lost, [], self._target_of(name))
+            for cls in dict.fromkeys(info.classes if type_schema_of(declared, info.classes).is_open() else typed):
+                names = [one for one in removed.get(cls.__name__, ()) if one not in (*told, *(fields_of(cls) or ()))]
+                if not is_replicated(cls) and (lost := self._unread(names, target)):
+                    yield _loss(f"{cls.__name__} in {self._title}.{name}", lost, [], target)
 
     def repetitions(self) -> Iterator[str]:
         """Report migrations whose code has already run under another name."""
@@ -196,8 +200,13 @@ class _Comparison:
 
     def _unread(self, fields: list[str], target: str) -> list[str]:
         """The fields that no migration reads. Reading one takes its name as a string, perhaps in a helper."""
-        sources = b"\n".join(self._info.sources.values()) if self._is_migrated(target) else b""
-        return [name for name in fields if not re.search(f"[\"']{name}[\"']".encode(), sources)]
+        info, is_migrated = self._info, bool(fields) and self._is_migrated(target)
+        read = (
+            constants_of(info.cls, info.upgrades[target], info.sources)
+            if is_migrated and target in info.upgrades
+            else ()
+        )
+        return [name for name in fields if name not in read]
 
     def unreadable(self) -> Iterator[str]:
         """Report stored records that would not fit. `upgrade` counts for a container too, as it may refill that."""

@@ -1,4 +1,4 @@
-"""Finds a class's attributes without an annotation, such as `n = 0`, in the source of a version.
+"""Finds stored attributes that the catalogue does not know, such as `n = 0`, in the source of a version.
 
 Objects store a value for such an attribute once a method assigns it, but the catalogue knows only annotated fields.
 """
@@ -8,15 +8,14 @@ from __future__ import annotations
 import ast
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 
-from quorate.objects.determinism.outline import Outline
+from quorate.objects.determinism.outline import Outline, outlines_of
 
 
 def unannotated_attributes(sources: Mapping[str, bytes]) -> dict[str, list[str]]:
     """Return those of each replicated class in *sources*, with its bases', by the class's name. Constants are left out:
     names in upper case to which no code assigns."""
-    outlines, found = _outlines_of(sources), defaultdict[str, set[str]](set)
+    outlines, found = outlines_of(sources).values(), defaultdict[str, set[str]](set)
     assigned = _assigned_attributes(sources)
     for outline in outlines:
         for cls in outline.replicated():
@@ -27,41 +26,33 @@ def unannotated_attributes(sources: Mapping[str, bytes]) -> dict[str, list[str]]
 
 
 def removed_attributes(before: Mapping[str, bytes], after: Mapping[str, bytes]) -> dict[str, list[str]]:
-    """Return, by class name, the attributes beside a record's fields to which the sources *before* assign, and which
-    those *after* no longer declare: those without an annotation, and pydantic's private ones."""
+    """Return, by class name, the attributes that an instance may have stored with the sources *before*, and that its
+    class in those *after* no longer has."""
+    assigned, kept = _assigned_attributes(before), {(cls, name) for cls, name, _ in _attributes(after)}
     found = defaultdict[str, list[str]](list)
-    assigned = _assigned_attributes(before)
-    kept = {name for _, name, _ in _declared(after)}
-    for cls, name, is_field in _declared(before):
-        if name in assigned and name not in kept and not is_field:
+    for cls, name, is_field in dict.fromkeys(_attributes(before)):
+        if (is_field or name in assigned) and (cls, name) not in kept and name not in found[cls]:
             found[cls].append(name)
     return found
 
 
-def _declared(sources: Mapping[str, bytes]) -> Iterator[tuple[str, str, bool]]:
-    """Yield the names of each class and of its attributes, and whether that is annotated and public."""
-    for outline in _outlines_of(sources):
+def _attributes(sources: Mapping[str, bytes]) -> Iterator[tuple[str, str, bool]]:
+    """Yield the names of each class and of its attributes, and whether that is a field."""
+    for outline in outlines_of(sources).values():
         for cls in (node for node in ast.walk(outline.tree) if isinstance(node, ast.ClassDef)):
             for home, base in outline.lineage(cls):
-                annotated = (ast.unparse(node.target) for node in base.body if isinstance(node, ast.AnnAssign))
-                yield from ((cls.name, name, not name.startswith("_")) for name in annotated)
-                yield from ((cls.name, name, False) for name in _assigned_in_body(home, base))
+                for node in (node for node in base.body if isinstance(node, ast.AnnAssign)):
+                    yield cls.name, ast.unparse(node.target), "ClassVar" not in ast.unparse(node.annotation)
+                own = (node.attr for node in _stores(base) if ast.unparse(node.value) == "self")
+                yield from ((cls.name, name, False) for name in (*_assigned_in_body(home, base), *own))
 
 
-def _outlines_of(sources: Mapping[str, bytes]) -> list[Outline]:
-    outlines: dict[str, Outline] = {}
-    for file, source in sources.items():
-        with suppress(SyntaxError, ValueError):  # a file that is never imported
-            Outline(file, source, outlines)
-    return list(outlines.values())
-
-
-def _nodes(sources: Mapping[str, bytes]) -> Iterator[ast.AST]:
-    return (node for outline in _outlines_of(sources) for node in ast.walk(outline.tree))
+def _stores(tree: ast.AST) -> Iterator[ast.Attribute]:
+    return (node for node in ast.walk(tree) if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store))
 
 
 def _assigned_attributes(sources: Mapping[str, bytes]) -> set[str]:
-    return {one.attr for one in _nodes(sources) if isinstance(one, ast.Attribute) and isinstance(one.ctx, ast.Store)}
+    return {node.attr for outline in outlines_of(sources).values() for node in _stores(outline.tree)}
 
 
 def _assigned_in_body(outline: Outline, cls: ast.ClassDef) -> Iterator[str]:

@@ -63,6 +63,13 @@ class TypeSchema(msgspec.Struct, array_like=True):
         pairs = ((own, earlier.records.get(name, {})) for name, own in self.records.items())
         return self.node != earlier.node or any(new[one] != old[one] for new, old in pairs for one in new.keys() & old)
 
+    def is_open(self) -> bool:
+        """Whether some part has no annotation, and so may hold any record."""
+        nodes = [self.node, *(node for fields in self.records.values() for node in fields.values())]
+        for node in nodes:
+            nodes += node.parts
+        return any(node.name in _UNTYPED for node in nodes)
+
     def changes_in(self, declared: Type) -> Type:
         """Return a variant of *declared* whose `adapt` converts only the parts that differ from this schema."""
         return _since(declared, self.node, self.records)
