@@ -94,6 +94,7 @@ INTERNAL: Final = {
     "LocalCluster": {"ask", "ask_later", "clock"},
     "Map": {"attach", "flush"},
     "SortedMap": {"attach"},
+    "Log": {"flush"},
     "Index": {"fields", "is_unique", "field", "title", "definition"},
     "TableService": {
         "checkpoint",

@@ -27,6 +27,10 @@ class Feed:
             self.items.insert(number % 4, number)
         elif what == "reverse":
             self.items.reverse()
+        elif what == "swap" and self.items:
+            self.items[0], self.items[-1] = self.items[-1], self.items[0]
+        elif what == "edit":
+            self.items[0] += 100
         elif what == "sort":
             self.items.sort(reverse=True)
         elif self.items:
@@ -46,7 +50,7 @@ class Feed:
 @pytest.mark.parametrize("is_orderly", [True, False])
 def test_a_mirror_equals_the_log_or_has_raised(seeds, is_orderly):
     """Items are unique, so a plain list tells what the mirror may have."""
-    others = [] if is_orderly else ["replace", "insert", "reverse", "sort", "pop", "delete", "restore"]
+    others = [] if is_orderly else ["replace", "insert", "reverse", "swap", "sort", "pop", "delete", "restore"]
     for seed in seeds:
         random, cluster = Random(seed), LocalCluster()
         feed, mirror, appended, cursor = cluster.open(Feed, "f"), [], [], None
@@ -75,13 +79,15 @@ def test_a_mirror_equals_the_log_or_has_raised(seeds, is_orderly):
 
 @pytest.mark.parametrize(
     ("what", "why"),
-    [*((what, "order") for what in ("replace", "insert", "reverse", "sort", "pop")), ("clear", "1 item")],
+    [*((what, "order") for what in ("replace", "insert", "reverse", "swap", "sort", "pop")), ("clear", "1 item")],
 )
 def test_each_other_change_ends_a_cursor(quorate_cluster, what, why):
     feed = quorate_cluster.open(Feed, "f")
     for number in range(3):
         feed.do("append", number)
     _, cursor = feed.since(None)
+    feed.do("edit", 0)
+    assert feed.since(cursor)[0] == [2]
     feed.do(what, 1)
     with pytest.raises(quorate.CursorExpired, match=why):
         feed.since(cursor)

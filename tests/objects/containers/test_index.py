@@ -227,6 +227,30 @@ def test_a_unique_index_that_is_built_anew_admits_no_duplicate_meanwhile(bank_of
     assert bank["a"].page("by_code", [], {"stop": 102}, None) == ([0, 1], None)
 
 
+def test_a_corrected_migration_builds_the_index_anew(bank_of):
+    bank = bank_of(DECLARATIONS["by_code"], head())
+    bank["a"].change(put((1, 1)), False)
+    migration = "\n@staticmethod\n@quorate.migration('m')\ndef upgrade_m(old): return old | {'code': STEP}"
+    for step in (10, 20):
+        bank.switch(DECLARATIONS["by_code"] + migration, f"STEP = {step}{head()}")
+        assert bank["a"].page("by_code", [step], {}, None) == ([1], None)
+
+
+def test_another_default_of_a_subclass_builds_the_index_anew(bank_of):
+    def version(default):
+        subclass = f"\n@dataclass\nclass Special(Row):\n    size: int = {default}\n"
+        return head().replace("code: int | None\n", f"code: int | None\n    size: int = 0\n{subclass}")
+
+    bank = bank_of(
+        "def add(self): self.m[1] = Special(1, '', Colour.RED, 1)",
+        head().replace("@quorate.r", "@dataclass\nclass Special(Row): pass\n@quorate.r", 1),
+    )
+    bank["a"].add()
+    for default in (1, 2):
+        bank.switch("by_size = quorate.Index(m, 'size')", version(default))
+        assert bank["a"].page("by_size", [default], {}, None) == ([1], None)
+
+
 def test_an_entry_that_cannot_be_read_stops_only_the_build(bank_of, small_steps):
     bank = bank_of("pass", head())
     bank["a"].change(put(*((key, key) for key in range(20))), False)
@@ -302,7 +326,7 @@ def test_all_kinds_of_records_are_indexed_and_odd_bounds_are_refused(quorate_clu
     for bound in (datetime(2020, 1, 1), "2020"):
         with pytest.raises(TypeError, match="cannot be compared"):
             calendar.since(bound)
-    with pytest.raises(ValueError, match="none is None"):
+    with pytest.raises(ValueError, match="never by None"):
         calendar.has(None)
 
 

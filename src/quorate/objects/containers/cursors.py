@@ -42,6 +42,8 @@ def resume(cursor: Cursor | None, start: Position, end: int, title: str) -> int:
         why = "it is of another log, or the object was deleted since"
     elif old.reorderings != start.reorderings or old.number > end:
         why = "the order of the items has changed"
+    elif cursor is None and start.number:
+        raise CursorExpired(f"the first items of {title} are gone: begin at its `cursor(0)` or `cursor()`, not None")
     elif old.number < start.number:
         why = f"{start.number - old.number:,} items after it were removed"
     else:

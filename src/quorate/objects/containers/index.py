@@ -75,7 +75,8 @@ class IndexView(Generic[_Key, _Value]):
     """
 
     def __init__(self, index: Index[_Key, _Value], instance: object) -> None:
-        self._index, self._instance = index, instance
+        self._index = index
+        self._instance = instance
 
     def get(self, *key: Any) -> _Value | None:
         """Return the record with *key* in a unique index, or None.
@@ -118,7 +119,7 @@ class IndexView(Generic[_Key, _Value]):
         prefix, start, stop = comparable((prefix, start, stop))
         bounds = [(*prefix, one) for one in (start, stop) if one is not None] or [prefix]
         if None in prefix or len(bounds[0]) > len(self._index.fields):
-            raise ValueError(f"{self._index.title} takes values for {', '.join(self._index.fields)}, and none is None")
+            raise ValueError(f"{self._index.title} is asked by {', '.join(self._index.fields)}, and never by None")
         entries, tree = self._up_to_date()
         if tree is None or not tree.state.prefix:
             return [], None

@@ -30,6 +30,7 @@ from quorate.objects.call_context import current_call_context, has_feature, next
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
 from quorate.objects.containers.cursors import Cursor, Position, resume
 from quorate.objects.rows import Entry, encode, new_prefix, read_entry
+from quorate.objects.values.codec import Owners
 from quorate.objects.values.forms import Form, add_form
 
 _Item = TypeVar("_Item")
@@ -57,6 +58,9 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
     either end, are quick. Inserting or removing elsewhere moves the items behind that place.
 
     Example: `history: quorate.Log[str] = quorate.Log()`"""
+
+    _replaced: dict[int, bytes] | None = None
+    """The stored items over which this call has assigned others, by number."""
 
     def __init__(self, items: Iterable[_Item] = ()) -> None:
         super().__init__()
@@ -144,6 +148,16 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
         if len(self) > 1:
             self._note_reordering()
 
+    def flush(self, owners: Owners | None = None, *, only_changes: bool = False) -> None:
+        """Write back what a call has changed. Assignments that move an item, as a swap does, change the order."""
+        super().flush(owners, only_changes=only_changes)
+        if self._replaced:
+            replaced, self._replaced = self._replaced, None
+            items = {place: bytes(self._known(place).value) for place in replaced if place in self._places()}
+            moved = {replaced[place] for place in replaced if items.get(place) != replaced[place]}
+            if any(item in moved and item != replaced[place] for place, item in items.items()):
+                self._note_reordering()
+
     def copy(self) -> list[_Item]:
         """A `list` of all items."""
         return self[:]
@@ -159,7 +173,10 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
 
     def __setitem__(self, index: Any, item: Any) -> None:
         if not isinstance(index, slice):
-            self._assign(self._place(index, "list assignment index out of range"), item)
+            place = self._place(index, "list assignment index out of range")
+            self._replaced = self._replaced or {}
+            self._replaced.setdefault(place, bytes(self._known(place).value))
+            self._assign(place, item)
             return
         start, stop, step = index.indices(len(self))
         items: list[Any] = []

@@ -265,7 +265,7 @@ class ClassInfo:
     @cached_property
     def indexes(self) -> dict[str, list[IndexDefinition]]:
         """The `Index` declarations, by the name of their map."""
-        return indexes_of(self.cls, self.types, self.containers)
+        return indexes_of(self.cls, self.types, self.containers, self.classes)
 
     @cached_property
     def indexed_maps(self) -> list[str]:

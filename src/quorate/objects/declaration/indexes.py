@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum
 from types import NoneType
 from typing import Any
@@ -20,7 +20,7 @@ from quorate.objects.values.records import fields_of, is_constant, is_typed_dict
 
 
 def indexes_of(
-    cls: type, types: Mapping[str, Type], containers: Mapping[str, type]
+    cls: type, types: Mapping[str, Type], containers: Mapping[str, type], classes: Sequence[type]
 ) -> dict[str, list[IndexDefinition]]:
     """Return a class's indexes by the name of their map. Raises TypeError if one cannot work."""
     found: dict[str, list[IndexDefinition]] = {}
@@ -32,13 +32,13 @@ def indexes_of(
         if containers.get(index.field, Log) is Log:
             raise TypeError(f"the first argument of the index {index.title} is no Map or SortedMap field of its class")
         records = [one for part in types[index.field].parts[1:] for one in alternatives(part)]
-        traits = [[list(_traits(index, one, field)) for field in index.fields] for one in records or [ANY]]
+        traits = [[list(_traits(index, one, field, classes)) for field in index.fields] for one in records or [ANY]]
         has_dicts = any(isinstance(one, Record) and is_typed_dict(one.cls) for one in records)
         found.setdefault(index.field, []).append(index.definition(crc32(codec.write(traits)), has_dicts=has_dicts))
     return found
 
 
-def _traits(index: Index[Any, Any], record: Type, field: str) -> Iterator[Any]:
+def _traits(index: Index[Any, Any], record: Type, field: str, classes: Sequence[type]) -> Iterator[Any]:
     """Yield all that decides which key a stored record has, except for migrations."""
     if not isinstance(record, Record):
         raise TypeError(f"{index.title} needs a map of records, such as `quorate.Map[int, Payment]`")
@@ -50,5 +50,11 @@ def _traits(index: Index[Any, Any], record: Type, field: str) -> Iterator[Any]:
             yield [(name, comparable(member)) for name, member in cls.__members__.items()]
         elif not issubclass(cls, (*SORTABLE, NoneType)):
             raise TypeError(f"{index.title} cannot order `{record.name}.{field}`: {SORTABLE_TEXT}, or enums")
-    if (make := (fields_of(record.cls) or {}).get(field)) is not None and is_constant(make):
-        yield comparable(make())  # a record that was stored without the field has this value
+    yield (default := _default_of(record.cls, field))  # a record that was stored without the field has this value
+    others = {cls.__name__: _default_of(cls, field) for cls in classes if record.cls in cls.__mro__}
+    yield sorted((name, own) for name, own in others.items() if own != default)
+
+
+def _default_of(cls: type, field: str) -> Any:
+    make = (fields_of(cls) or {}).get(field)
+    return comparable(make()) if make is not None and is_constant(make) else None

@@ -167,7 +167,8 @@ class StoredClass:
         return contents if self.enforcement is None else self.enforcement.with_checks(contents, name)
 
     def _indexes_of(self, name: str) -> tuple[IndexDefinition, ...]:
-        migrations = encode([after for after, _ in self._missed(0, [name])])
+        """A migration's `version` changes when its code is corrected, and so may the keys that it gives."""
+        migrations = encode([(after, one.version) for after, one in self._missed(0, [name])])
         return tuple(one._replace(signature=crc32(migrations, one.signature)) for one in self.info.indexes[name])
 
     def container(
