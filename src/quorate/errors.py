@@ -184,7 +184,7 @@ class DuplicateKey(RequestRefused, ValueError):
 
 
 class CursorExpired(RequestRefused):
-    """A `Log` cannot go on from this cursor without a gap or a repetition. Rebuild what was made from it.
+    """A `Log` or an `Index` cannot go on from this cursor without a gap or a repetition. Rebuild what was made from it.
 
     Executed: No.
 

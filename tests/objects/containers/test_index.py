@@ -227,6 +227,15 @@ def test_a_unique_index_that_is_built_anew_admits_no_duplicate_meanwhile(bank_of
     assert bank["a"].page("by_code", [], {"stop": 102}, None) == ([0, 1], None)
 
 
+def test_the_cursor_of_another_index_is_refused(bank_of):
+    bank = bank_of(DECLARATIONS["by_a"], head())
+    bank["a"].change(put((1, 1), (2, 2)), False)
+    _, cursor = bank["a"].page("by_a", [], {"limit": 1}, None)
+    bank.switch("by_a = quorate.Index(m, 'code')", head())
+    with pytest.raises(quorate.CursorExpired):
+        bank["a"].page("by_a", [], {}, cursor)
+
+
 def test_a_corrected_migration_builds_the_index_anew(bank_of):
     bank = bank_of(DECLARATIONS["by_code"], head())
     bank["a"].change(put((1, 1)), False)

@@ -8,7 +8,9 @@ from dataclasses import replace
 from itertools import islice
 from operator import attrgetter
 from typing import Any, Final, Generic, Self, TypeVar, overload
+from zlib import crc32
 
+from quorate.errors import CursorExpired
 from quorate.objects.containers.base import ANYTHING, IndexDefinition
 from quorate.objects.containers.btree import END, refuse_incomparable, remainder
 from quorate.objects.containers.cursors import Cursor
@@ -109,7 +111,7 @@ class IndexView(Generic[_Key, _Value]):
         Whatever others write meanwhile, an entry whose indexed fields stay the same is on exactly one page.
 
         Example: `payments, cursor = self.by_payer.page("oslo", after=cursor)`"""
-        if limit < 1 or (after is not None and not re.fullmatch("28([0-9a-f]{2})+", after)):
+        if limit < 1 or (after is not None and not re.fullmatch("[0-9a-f]+-([0-9a-f]{2})+", after)):
             raise ValueError("a page needs a positive limit, and None or the cursor of the page before it")
         return self._query(prefix, start, stop, limit, reverse, after)
 
@@ -127,12 +129,15 @@ class IndexView(Generic[_Key, _Value]):
             refuse_incomparable(bound, tree.btree, self._index.title)
         head = sort_key(prefix)[:-1]  # without the end of the tuple
         low, high = head + (b"" if start is None else sort_key(start)), head + (END if stop is None else sort_key(stop))
+        mark = f"{crc32(tree.definition.name.encode(), tree.definition.signature):x}-"
         if after is not None:
-            low, high = remainder(low, high, bytes.fromhex(after), reverse)
+            if not after.startswith(mark):
+                raise CursorExpired(f"this cursor is not of {self._index.title} as it is now: begin again without it")
+            low, high = remainder(low, high, bytes.fromhex(after.removeprefix(mark)), reverse)
         limit = len(entries) if limit is None else min(limit, len(entries))
         items = list(islice(tree.btree.scan(low, high, reverse), limit + 1))
         found = _entries_at(entries, tree, (item[offset:] for item, offset in items[:limit]))
-        return found, Cursor(items[len(found) - 1][0].hex()) if found and len(found) < len(items) else None
+        return found, Cursor(mark + items[len(found) - 1][0].hex()) if found and len(found) < len(items) else None
 
     def _up_to_date(self) -> tuple[Map[_Key, _Value], IndexTree | None]:
         entries, definition = vars(self._instance)[self._index.field], self._index.definition(has_dicts=True)

@@ -155,7 +155,9 @@ def _stranded_timers(rows: Rows, before: ClassRegistry, after: ClassRegistry) ->
         cls: Any = after.classes[name].info.cls if name in after.classes else None
         found = timers.method_named(cls, method) if inspect.isfunction(getattr(cls, method, None)) else None
         if found is None or not found.types.keys() - found.defaults.keys() <= set(parameters) <= found.types.keys():
-            yield f"{count} timers wait for {name}.{method}({', '.join(parameters)}): {_KEEP_IT}"
+            has_failed = any(one[:2] == (name, method) for one in timers.failures(rows))
+            remedy = _KEEP_IT + ", or remove failed ones with `quorate objects discard`" * has_failed
+            yield f"{count} timers wait for {name}.{method}({', '.join(parameters)}): {remedy}"
             return
         methods[name, method] = found
         if has_untried and name in before.classes:
