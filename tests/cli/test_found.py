@@ -57,8 +57,10 @@ def test_a_new_cluster_refuses_a_sure_mistake(line):
 
 def test_up_refuses_a_mistake_from_between_init_and_the_first_start():
     run(f"init shop --service tariff --replicas 1 --port-base {free_ports(1)[0]}")
-    Path("tariff.py").write_bytes(SOURCE + b"    def site(self):\n        return id(self)\n")
-    assert "Tariff.site uses something that differs" in run("up shop", 2)
+    Path("tariff.py").write_bytes(SOURCE + b"    def site(self):\n        return input()\n")
+    refusal = run("up shop", 2)
+    assert "Tariff.site looks outside" in refusal
+    assert "\\n" not in refusal
 
 
 def test_join_and_the_first_start_refuse_other_code_by_name():

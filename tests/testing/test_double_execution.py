@@ -131,10 +131,10 @@ def test_pytest_warns_by_default_and_fails_on_request(tmp_path, monkeypatch, opt
 
 
 def test_a_sure_mistake_fails_the_test_even_if_no_call_reaches_it(tmp_path, monkeypatch):
-    source = USERS_TEST.replace("return next_id()", "return id(self) if items else next_id()")
+    source = USERS_TEST.replace("return next_id()", "return input() if items else next_id()")
     output = run_pytest(tmp_path, monkeypatch, source, "-q")
     assert "1 failed" in output
-    assert "test_shop.py:8: Shop.order uses something that differs from process to process (id)" in output
+    assert "test_shop.py:8: Shop.order looks outside of the cluster (input)" in output
 
 
 def run_pytest(tmp_path, monkeypatch, source, option):

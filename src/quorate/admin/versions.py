@@ -74,7 +74,7 @@ def refuse_mistakes(service: str) -> None:
 
 
 def _describe_mistakes(module: str, mistakes: Sequence[str]) -> str:
-    return "\n  ".join([f"nothing was changed: replicas would disagree about the classes of {module}", *mistakes])
+    return f"nothing was changed: replicas would disagree about the classes of {module}. {'. '.join(mistakes)}"
 
 
 async def review(client: AsyncClient, version: str, timeout: float) -> list[str]:

@@ -2,6 +2,7 @@
 
 import gettext
 import os
+import re
 import shutil
 import signal
 import sys
@@ -20,7 +21,7 @@ from quorate.runtime.interrupts import _is_in_user_code
 from quorate.testing import LocalCluster
 
 HEAD = """
-import copy, functools, glob, itertools, json, logging, os, random, socket, time, warnings, zoneinfo, quorate
+import copy, functools, glob, heapq, itertools, json, logging, os, random, socket, time, warnings, zoneinfo, quorate
 from collections import deque
 from dataclasses import dataclass
 from os import getpid as pid
@@ -76,9 +77,13 @@ MISTAKES = {
     "pid()": "process",
     "socket.gethostname()": "process",
     "time.sleep(0)": "call_later",
-    "id(self)": "address",
-    "sorted([Tag()], key=id)": "address",
-    "hash((1, Tag()))": "address",
+    "os.path.relpath('/a')": "files",
+    "os.path.relpath('a', '..')": "files",
+    "str(id(self))": "address",
+    "f'{id(self):x}'": "address",
+    "id(self) % 7": "address",
+    "sorted([Tag(), Tag()], key=id)": "address",
+    "hex(hash((None, Tag())))": "address",
     "self.note = f'{Tag()}'": "give the class a `__repr__`",
     "return str([Entry(Tag())])": "give the class a `__repr__`",
     "next(numbers)": "variable `numbers`",
@@ -89,8 +94,16 @@ MISTAKES = {
     "RECENT.appendleft(1)": "variable `RECENT`",
     "SHARED.size += 1": "variable `SHARED`",
     "DICE.random()": "variable `DICE`",
+    "seen = SEEN['all']; seen.append(1)": "variable `SEEN`",
+    "for _, seen in SEEN.items(): seen.append(1)": "variable `SEEN`",
+    "heapq.heappush(SEEN['all'], 1)": "variable `SEEN`",
 }
 HARMLESS = {
+    "return os.path.relpath('docs/a/b', 'docs')": "a/b",
+    "return str((hash(None), hash((1, None)) == hash((1, 0xFCA86420))))": "(4238894112, True)",
+    "hash(Tag()); return str((len({id(one) for one in (self, FEES, self)}), id(self) == id(FEES)))": "(2, False)",
+    "return str(len({id([]) for _ in range(9)}))": "9",
+    "log.warning('%x %s', id(self), id(self)); return 'logged'": "logged",
     "return str(Path('a') / os.path.join('b', 'c'))": "a/b/c",
     "return str(zoneinfo.ZoneInfo.no_cache('Europe/Berlin')) or self.open": "Europe/Berlin",
     "log.warning('%s', Tag()); print(Tag()); return 'logged'": "logged",
@@ -136,6 +149,24 @@ def test_local_values_opts_out(bank_of, body):
     assert not any(one.is_sure for one in examine(bank.path.read_text()))
 
 
+@pytest.mark.parametrize("body", ["return id(self)", "self.note = id(self)", "return [{id(self): 1}]"])
+def test_an_id_is_neither_stored_nor_returned(bank_of, body):
+    bank = bank_of(method(body, "object"), HEAD)
+    for note in ".", "..":
+        with pytest.raises(TypeError, match="Address") as caught:
+            bank["a"].act()
+        assert not re.search(r"\d{6}", str(caught.value))
+        assert bank["a"].touch() == note
+
+
+def test_an_error_does_not_show_an_id(bank_of):
+    bank = bank_of(method("raise ValueError(id(self))"), HEAD)
+    with pytest.raises((ValueError, RuntimeError, TypeError)) as caught:
+        bank["a"].act()
+    assert not re.search(r"\d{6}", str(caught.value))
+    assert bank["a"].touch() == "."
+
+
 def test_a_version_in_force_keeps_its_rights(bank_of):
     source = method("SEEN[id(self)] = next(numbers); return f'{os.getenv(\"PATH\")}'")
     bank = bank_of(source, HEAD)
@@ -173,7 +204,8 @@ def test_a_variable_of_another_module_is_watched(bank_of, tmp_path):
 
 
 def test_constants_and_loggers_are_not_watched(bank_of):
-    bank = bank_of(method("log.handlers.clear(); return str((FEES.get('low'), TABLE[1], SHARED.size))"), HEAD)
+    body = "fees = FEES.copy(); fees.clear(); log.handlers.clear(); return str((FEES['low'], TABLE[1], SHARED.size))"
+    bank = bank_of(method(body), HEAD)
     bank["a"].act()
     assert not bank.service.active.registry.class_values._values
 
@@ -249,12 +281,14 @@ def test_a_frame_of_a_battery_does_not_change_the_clock():
 
 
 SURE = (
-    *("os.environ['A']", "os.environ.get('A')", "open('a')", "id(self)", "time.sleep(1)", "pid()", "next(numbers)"),
+    *("os.environ['A']", "os.environ.get('A')", "open('a')", "sys.argv[0]", "time.sleep(1)", "pid()", "next(numbers)"),
     *("global total; total += 1", "SEEN[1] = 1", "RECENT.append(1)", "fill()", "uuid.uuid4()", "requests.post('')"),
+    *("threading.get_ident()", "multiprocessing.current_process().pid", "tempfile.mkstemp()"),
 )
 UNSURE = (
     *("os.path.join('a')", "Path('a')", "hash('a')", "list({'a'})", "self.other = 1", "global total; return total"),
     *("METRIC.add(1)", "SETTING", "sorted([], key=lambda id: id)", "match {}:\n        case {'id': id}: return id"),
+    *("id(self)", "threading.Lock()"),
     "pass\n@classmethod\ndef connect(cls):\n    return os.environ['SHOP']",
 )
 
@@ -262,5 +296,6 @@ UNSURE = (
 @pytest.mark.parametrize("body", SURE + UNSURE)
 def test_only_what_cannot_be_right_is_sure(body):
     top = "\nMETRIC = meter.create_counter('calls')\nSETTING = os.environ['A']\nimport uuid, requests\n"
+    top += "import multiprocessing, sys, tempfile, threading\n"
     source = HEAD + "".join(f"    {line}\n" for line in method(body).splitlines()) + top
     assert any(one.is_sure for one in examine(source)) == (body in SURE)

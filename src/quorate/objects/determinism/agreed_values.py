@@ -19,6 +19,7 @@ import zoneinfo
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, tzinfo
 from functools import partial
+from itertools import islice
 from threading import get_ident
 from types import BuiltinFunctionType, FrameType, MethodType
 from typing import Any, Final, NoReturn
@@ -221,9 +222,22 @@ def _open(original: Function, /, file: Any, *arguments: Any, **named: Any) -> An
     return original(file, *arguments, **named)
 
 
-_OF_FILES: Final = ("open", "stat", "lstat", "access", "listdir", "scandir", "readlink", "getcwd", "mkdir", "unlink")
+def _getcwd(_: Function) -> str:
+    """`relpath` asks for the current folder even if both paths are below it, so that it cancels out."""
+    caller = next(islice(_calling_frames(), 1, None))  # that of `abspath`
+    if caller.f_code is not os.path.relpath.__code__:
+        refuse(_FILES)
+    if any(
+        os.path.normpath(caller.f_locals[name]).partition(os.sep)[0] in ("", os.pardir) for name in ("path", "start")
+    ):
+        refuse(_FILES)
+    return os.sep
+
+
+_OF_FILES: Final = ("open", "stat", "lstat", "access", "listdir", "scandir", "readlink", "mkdir", "unlink")
 _GUARDS: Final[dict[tuple[object, str], Function]] = {
     (io, "open"): _open,
+    (os, "getcwd"): _getcwd,
     **{(os, name): partial(refuse, _FILES) for name in (*_OF_FILES, "remove", "rename", "replace")},
     **{(os, name): partial(refuse, _PROCESS) for name in ("getpid", "getppid", "getuid", "uname", "cpu_count")},
     (socket, "gethostname"): partial(refuse, _PROCESS),

@@ -12,7 +12,7 @@ import re
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from functools import lru_cache, partial
+from functools import lru_cache
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, NamedTuple
@@ -28,6 +28,9 @@ CHANGED_VARIABLE: Final = (
 )
 _ADDRESS: Final = "an object's address, as `id` and a default `hash` do: compare with `is`, or use a field"
 _ADVANCERS: Final = frozenset(name for name in random.__all__ if name.islower())
+_CHANGES_ARGUMENT: Final = re.compile(r"(\w+\.)?(heap(push|pop|pushpop|replace|ify)|insort(_left|_right)?|shuffle)")
+_HASH_OF_NONE: Final = 0xFCA86420
+"""As from Python 3.12 on. Before, it depends on an address."""
 
 
 class Variable(NamedTuple):
@@ -87,6 +90,7 @@ def _changes_by(nodes: list[ast.AST]) -> Iterator[tuple[ast.expr, str]]:
     shared = {name for node in nodes if isinstance(node, ast.Global) for name in node.names}
     local = {node.arg for node in nodes if isinstance(node, ast.arg)}
     local |= {node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)} - shared
+    aliases = [(name, one) for name, one in _aliases_in(nodes) if _root_of(one) not in local]
     for node in nodes:
         match node:
             case ast.Name(ctx=ast.Store() | ast.Del()) | ast.Attribute(ctx=ast.Store() | ast.Del()):
@@ -94,14 +98,35 @@ def _changes_by(nodes: list[ast.AST]) -> Iterator[tuple[ast.expr, str]]:
                 how = "assigned"
             case ast.Subscript(ctx=ast.Store() | ast.Del()):
                 target, how = node.value, "mutated"
+            case ast.Call(func=function, args=[target, *_]) if _CHANGES_ARGUMENT.fullmatch(ast.unparse(function)):
+                how = "mutated"
+                yield from [(function, how)] if _root_of(function) not in local else []  # as in `DICE.shuffle`
             case ast.Call(func=ast.Attribute(value=target, attr=method)) if method in MUTATORS or method in _ADVANCERS:
                 how = "mutated"
             case ast.Call(func=ast.Name(id="next"), args=[target, *_]):
                 how = "advanced"
             case _:
                 continue
-        if re.split(r"\W", ast.unparse(target))[0] not in local:
+        if _root_of(target) not in local:
             yield target, how
+        elif how == "mutated" or isinstance(node, ast.Attribute):
+            yield from ((one, "mutated") for name, one in aliases if name == _root_of(target))
+
+
+def _aliases_in(nodes: list[ast.AST]) -> Iterator[tuple[str, ast.expr]]:
+    """Yield each name that is bound to a variable or to a part of one, with that variable. A copy does not count."""
+    for node in nodes:
+        match node:
+            case ast.Assign(targets=[target], value=value) | ast.For(target=target, iter=value):
+                if isinstance(value, ast.Call) and getattr(value.func, "attr", "") in ("get", "values", "items"):
+                    value = value.func
+                is_slice = isinstance(getattr(value, "slice", None), ast.Slice)
+                if isinstance(value, ast.Name | ast.Attribute | ast.Subscript) and not is_slice:
+                    yield from ((one.id, value) for one in getattr(target, "elts", [target]) if type(one) is ast.Name)
+
+
+def _root_of(node: ast.expr) -> str:
+    return re.split(r"\W", ast.unparse(node))[0]
 
 
 class _GuardedIterator(Iterator[Any]):
@@ -142,14 +167,60 @@ def _has_default_hash(value: Any) -> bool:
     return type(value).__hash__ is object.__hash__  # type: ignore[comparison-overlap]
 
 
-def _shadow(function: Any, shows_address: Any) -> Any:
-    refusing = for_own_code(partial(refuse, _ADDRESS), function)
+class _Address:
+    """What `id` and a default `hash` give a method. It tells objects apart, and only `logging` can read its number."""
+
+    __slots__ = ("_number", "_value")
+
+    def __init__(self, number: int, value: object) -> None:
+        self._number = number
+        self._value = value  # or a new object could get its address, at some replicas
+
+    def __eq__(self, other: object) -> bool:
+        return other == self._number
+
+    def __hash__(self) -> int:
+        return hash(self._number)
+
+    def __repr__(self) -> str:
+        return "<address>"  # it may become part of an error, which replicas must agree on
+
+
+def _as_number(name: str) -> Any:
+    def read(self: _Address, *others: object) -> Any:
+        if sys._getframe(1).f_globals.get("__name__") != "logging":  # also after the call, when its error is encoded
+            refuse(_ADDRESS)
+        return getattr(self._number, name)(*others)
+
+    return read
+
+
+for _name in "index", "str", "format", "lt", "gt", "abs", "add", "radd", "mod", "and", "xor", "rxor", "rshift":
+    setattr(_Address, f"__{_name}__", _as_number(f"__{_name}__"))
+
+
+def _without_none(value: Any) -> Any:
+    if isinstance(value, tuple | frozenset):
+        return (tuple if isinstance(value, tuple) else frozenset)(map(_without_none, value))
+    return _HASH_OF_NONE if value is None else value
+
+
+def _hash(_: object, value: Any) -> int | _Address:
+    value = _without_none(value)
+    return _Address(hash(value), value) if _has_default_hash(value) else hash(value)
+
+
+def _shadow(function: Any, shows_address: Any, agreed: Any) -> Any:
+    guarded = for_own_code(agreed, function)
 
     def call(value: Any, /) -> Any:
         is_harmless = sys._getframe(1).f_code.co_name in ("__hash__", "__deepcopy__") or not shows_address(value)
-        return function(value) if is_harmless else refusing(value)
+        return function(value) if is_harmless else guarded(value)
 
     return call
 
 
-_BUILT_INS: Final = {"id": _shadow(id, lambda _: True), "hash": _shadow(hash, _has_default_hash)}
+_BUILT_INS: Final = {
+    "id": _shadow(id, lambda _: True, lambda _, value: _Address(id(value), value)),
+    "hash": _shadow(hash, _has_default_hash, _hash),
+}

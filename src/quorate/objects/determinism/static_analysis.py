@@ -76,10 +76,12 @@ _NAMES: Final = {
 }
 """(reason, remedy) by function or module name. The longest matching name wins."""
 _SURE: Final = re.compile(
-    r"open|input|id|time\.sleep|uuid\.uuid[14]|secrets\.(token_\w+|choice|rand\w+)|platform\.node|getpass\.getuser"
+    r"open|input|time\.sleep|uuid\.uuid[14]|secrets\.(token_\w+|choice|rand\w+)|platform\.node|getpass\.getuser"
     r"|os\.(environ\b.*|getenv|urandom|getp?pid|getcwd|listdir|scandir|walk|stat|uname|system|path\.(exists|isfile|isdir))"
     r"|socket\.(gethostname|create_connection)|subprocess\.(run|call|check_\w+|Popen)|urllib\.request\.urlopen"
     r"|(requests|httpx)\.(get|post|put|patch|delete|request)"
+    r"|sys\.argv\b.*|threading\.get_(ident|native_id)|multiprocessing\.current_process"
+    r"|tempfile\.(mk[sd]?temp|gettempdir)"
 )
 """The names that have no harmless use in a call. Others do, as `os.path.join` and `http.HTTPStatus`."""
 _PLAIN: Final = re.compile(r"[\[{]|(collections\.)?(list|dict|set|deque|defaultdict|Counter|OrderedDict)\(")
