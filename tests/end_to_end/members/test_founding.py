@@ -187,6 +187,7 @@ def test_a_founded_cluster_turns_tls_on_and_then_replaces_a_member(members):
     assert members.run("oslo", "quorate invoke admin --timeout 60 -- INCR orders").strip() == "1"
     members.kill()
     members.follow("Turning TLS on later")
+    members.run("bern", "cmp replica/tls.pem spare/tls.pem")
     assert members.run("oslo", "quorate invoke admin --timeout 60 -- INCR orders").strip() == "2"
     members.run("lima", "cp replica/cluster.toml ../public")
     assert members.follow("Clients").strip() == "3"
