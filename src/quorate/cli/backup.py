@@ -28,7 +28,7 @@ from quorate.backup.live import Progress as Step
 from quorate.backup.live import Tell
 from quorate.backup.offline import back_up_folders, is_replicas_folder
 from quorate.backup.repair import execute_batches
-from quorate.backup.restore import Choices, Restorer, Wanted
+from quorate.backup.restore import Choices, Restored, Restorer, Wanted
 from quorate.backup.revocations import describe_admitted
 from quorate.backup.trust import is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, loss_in, open_backup, verify
@@ -313,7 +313,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
 @click.option("--adopt", is_flag=True, help="Continue with the service's current code, even if results differ.")
 @click.option("--accept-loss", is_flag=True, help="Restore a backup that may lack acknowledged operations.")
-@click.option("--yes", is_flag=True, help="Go on even if a newer state format takes checks from stored records.")
+@click.option("--yes", is_flag=True, help="Accept lost checks of stored records, or a replay under other libraries.")
 @_json
 @passphrase_option
 def restore(
@@ -373,7 +373,9 @@ def restore(
             f"{directory} is a replica's folder: name the folder of a whole cluster, or give --cluster"
         )
     elif file.is_dir():
-        _restore_past(file, directory, keys, wanted, may_replace, before, live, options, accept, as_json)
+        _restore_past(
+            file, directory, keys, wanted, may_replace, before, live, options, Terminal(as_json, yes), as_json
+        )
     else:
         _restore_all(
             file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), options, ui, accept, as_json
@@ -441,7 +443,7 @@ def _restore_past(
     before: Moment | None,
     live: bool,
     options: _NewFolderOptions,
-    accept: _Accept,
+    ui: Terminal,
     as_json: bool,
 ) -> None:
     exists, keys = _target(directory, keys, wanted, options)
@@ -449,9 +451,9 @@ def _restore_past(
     with signals_as_ctrl_c(), replaying(folder, keys, wanted, has_bar=not as_json) as archive:
         position = position_after(archive.latest()[-1]) if before is None else position_of(archive, before)
         span = span_until(archive, position)
-        warn_of_libraries(archive.header_of(span[-1]), Terminal(as_json))
+        warn_of_libraries(archive.header_of(span[-1]), ui)
         restorer = PastRestorer(archive, span, position.number - 1, ask_passphrase)
-        restorer.on_lost_checks = accept
+        restorer.on_lost_checks, restorer.confirm = partial(accept_lost_checks, ui=ui), ui.confirm
         if exists:
             with retiring_former(directory):
                 restored = restorer.into_cluster(directory, may_replace)
@@ -460,10 +462,16 @@ def _restore_past(
                 directory, (_private if is_private else _wanted)(archive.anchor, options)
             )
     if as_json:
-        more = {"last_sequence_number": restorer.last, "time": restorer.last_time, "is_private": is_private}
+        more: dict[str, object] = {"last_sequence_number": restorer.last, "time": restorer.last_time}
+        more |= {"is_private": is_private, "other_libraries": restorer.other_libraries or None}
         print_json(restored_as_object(restorer.loaded.path, restored) | more)
-        return
-    say(f"{directory}: restored and verified up to batch {restorer.last}, {iso_time(restorer.last_time)}")
+    else:
+        _print_past(directory, restorer, restored, is_private=is_private, is_new=not exists)
+
+
+def _print_past(directory: Path, restorer: PastRestorer, restored: Restored, *, is_private: bool, is_new: bool) -> None:
+    done = "restored, but NOT verified," if restorer.other_libraries else "restored and verified"
+    say(f"{directory}: {done} up to batch {restorer.last}, {iso_time(restorer.last_time)}")
     if is_private:
         say("It is a private copy. Its clock stands still, so nothing expires and no timer fires.")
         for replica in restored.cluster.replicas():
@@ -471,7 +479,7 @@ def _restore_past(
         say(f"  read it as the client {restored.cluster.client()}")
         say(describe_admitted(restored.admitted))
     else:
-        print_next_steps(restored, not exists)
+        print_next_steps(restored, is_new)
 
 
 def _private(anchor: Anchor, options: _NewFolderOptions) -> Wanted:

@@ -16,13 +16,12 @@ from typing import Any, Final, NamedTuple, TextIO
 
 import click
 
-from quorate.admin.backups import warn_of_libraries
 from quorate.backup import classes, stored
 from quorate.backup.history.archive import Archive, Span
 from quorate.backup.history.entries import Chronicle, Entry, unproven_entries
 from quorate.backup.history.increment import IncrementReader
 from quorate.backup.history.parts import Part
-from quorate.backup.history.playback import Playback, ReplayDiffers, last_state
+from quorate.backup.history.playback import Playback, ReplayDiffers, last_state, other_libraries
 from quorate.backup.history.positions import Order, Position, files_between, order_of, position_after, time_of
 from quorate.backup.verification import open_as
 from quorate.cli.common.archives import (
@@ -57,6 +56,7 @@ class _Query(NamedTuple):
     client: str | None
     grep: re.Pattern[str]
     as_json: bool
+    yes: bool
 
 
 class _Range(NamedTuple):
@@ -117,6 +117,7 @@ def _pattern_for(text: str) -> re.Pattern[str]:
     help="Only operations or results with this text, in any case.",
 )
 @click.option("--debug", type=parse_position, metavar="POSITION", help="Open this call of a replicated class in pdb.")
+@click.option("--yes", is_flag=True, help="Replay even under other releases of libraries than the replicas ran.")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object per operation, with whole values.")
 def history(
     folder: Path,
@@ -148,7 +149,7 @@ def history(
         is_missing = classes.has_versions(service) and classes.module_of(service) is None
         with TemporaryDirectory() as scratch, chdir(scratch) if is_missing else nullcontext():
             if debug is not None:
-                _debug(archive, debug, out)
+                _debug(archive, debug, query, out)
                 return
             wanted = _range_of(archive, since, until, after)
             has_gap = since is not None and after is None and _begins_later(archive, wanted)
@@ -171,13 +172,25 @@ def _playback(archive: Archive, span: Span, after: int) -> Iterator[Playback]:
         yield Playback(archive, span, filling, after)
 
 
-def _debug(archive: Archive, position: Position, out: TextIO) -> None:
+def _accept_libraries(archive: Archive, span: Span, after: int, query: _Query) -> dict[Path, str]:
+    """Ask before increments after the batch *after* are replayed under other libraries. Return how each differs."""
+    replayed = ((before, part) for before, part in pairwise(span) if not part.is_full and part.end.number > after)
+    others = {part.path: text for before, part in replayed if (text := other_libraries(archive, before, part))}
+    for path, text in list(others.items())[:1]:
+        ui = Terminal(query.as_json, query.yes)
+        ui.warn(f"results from {path.name} on may be wrong, as {text}")
+        ui.confirm(f"Show results that no client may have got, as {text}?")
+    return others
+
+
+def _debug(archive: Archive, position: Position, query: _Query, out: TextIO) -> None:
     from quorate.backup.history.debugging import debug  # importing `pdb` is slow
 
     if not classes.has_versions(archive.anchor.configuration.service):
         raise ConfigurationError("--debug is for a cluster with your own replicated classes")
     number, index = position.number, position.place or 0
     span = span_until(archive, position, with_its_batch=True)
+    _accept_libraries(archive, span, number - 1, query)
     click.echo(f"replaying from batch {last_state(span, number - 1).end.number} to {number}", err=True)
     with _playback(archive, span, number - 1) as playback:
         debug(playback, number, index, out)
@@ -241,11 +254,11 @@ def _list_span(
     archive: Archive, span: Span, after: int, wanted: _Range, query: _Query, seen: _Seen, out: TextIO
 ) -> None:
     """Print the operations after the batch *after*. Where a replay differs, go on from the next stored state."""
-    warn_of_libraries(archive.header_of(span[-1]), Terminal())
+    others = _accept_libraries(archive, span, after, query)
 
     def show(part: Part, calls: _Calls) -> None:
         with TemporaryFile("w+", encoding="utf-8") as unproven:
-            unproven.writelines(_lines(archive, part, calls, wanted, query, seen))
+            unproven.writelines(_lines(archive, part, calls, wanted, query, seen, others.get(part.path)))
             unproven.seek(0)
             # On a terminal, the progress bar moves down for what is written to standard error.
             target = sys.stderr if out.isatty() and sys.stderr.isatty() else out
@@ -296,7 +309,9 @@ def _not_replayed(before: Part, part: Part) -> _Calls:
             yield number, time_of(batch, agreed), [entry.client for entry in entries], entries
 
 
-def _lines(archive: Archive, part: Part, calls: _Calls, wanted: _Range, query: _Query, seen: _Seen) -> Iterator[str]:
+def _lines(
+    archive: Archive, part: Part, calls: _Calls, wanted: _Range, query: _Query, seen: _Seen, others: str | None
+) -> Iterator[str]:
     rank = archive.timelines.index(part.timeline)
     prefix = f"{part.timeline[:8]}:" if query.as_json or len(archive.timelines) > 1 else ""
     for number, time, clients, entries in calls:
@@ -306,14 +321,15 @@ def _lines(archive: Archive, part: Part, calls: _Calls, wanted: _Range, query: _
                 is_wanted = wanted.start <= (rank, number, entry.place) < wanted.stop
                 if is_wanted and any(map(query.grep.search, (entry.operation, entry.result))):
                     seen.has_match = True
-                    yield _line(f"{prefix}{number}.{entry.place}", time, entry, query) + "\n"
+                    yield _line(f"{prefix}{number}.{entry.place}", time, entry, query, others) + "\n"
 
 
-def _line(position: str, microseconds: int, entry: Entry, query: _Query) -> str:
+def _line(position: str, microseconds: int, entry: Entry, query: _Query, others: str | None) -> str:
     time = iso_time(microseconds, "microseconds").replace("+00:00", "Z")
     if query.as_json:
         fields = {name: value for name, value in entry._asdict().items() if name != "place"}
-        return json.dumps({"position": position, "time": time, **fields})
+        unproven = {"other_libraries": others} if others else {}
+        return json.dumps({"position": position, "time": time, **fields, **unproven})
     texts = [_excerpt(text, query.grep) for text in (entry.operation, entry.result)]
     if entry.is_repeat:
         texts[0] = f"(repeat) {texts[0]}"

@@ -218,6 +218,8 @@ class Report(Struct, frozen=True, kw_only=True):
     class_version: str | None = None
     lacking_versions: list[str] = []
     """Some of the class versions that the replica is fetching."""
+    unusable_version: str | None = None
+    """Why an earlier class version that the state needs cannot be loaded."""
     libraries: dict[str, str] = {}
     """The release of each distribution that the classes import, by name."""
     suspended_timers: list[str] = []

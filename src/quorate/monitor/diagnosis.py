@@ -19,6 +19,7 @@ from quorate.host.manual import MANUAL
 from quorate.messages.report import NORMAL, Crashes
 from quorate.monitor.answers import Replica
 from quorate.runtime.health.agreement import describe_cause, describe_disagreement, find_disagreement, name_replicas
+from quorate.text.wording import printable
 
 PATIENCE_SECONDS: Final = 1.0
 """Time without progress before a stall is reported, in addition to two view-change timeouts."""
@@ -63,7 +64,7 @@ def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
         problems += who_lacks_format([replica for replica in replicas if replica.reachable], present)
     for apart, text in clocks(replicas):
         (problems if apart > 1000 * terms.clock_skew_ms else notes).append(text)
-    problems += background_failures(replicas, terms.quorums)
+    problems += [*background_failures(replicas, terms.quorums), *unusable_versions(replicas)]
     notes += [text for text, is_building in _unfinished_indexes(replicas, terms.quorums) if is_building]
     notes += [*bad_calls(replicas, terms.quorums), *full_access_table(replicas, terms.quorums)]
     notes += [text for _, text in agreed_time(replicas, terms.quorums)]
@@ -302,6 +303,15 @@ def _versions(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
     present = format_in_use(replicas, quorums)
     if present is not None and newest > present:
         yield f"all replicas know format {newest} of the state, and use {present}: `quorate upgrade DIR` raises it"
+
+
+def unusable_versions(replicas: Sequence[Replica]) -> Iterator[str]:
+    """Yield a problem for the replicas that cannot load an earlier class version that their state needs."""
+    for why, group in group_by_value({one.id: one.unusable_version for one in replicas if one.unusable_version}):
+        yield printable(
+            f"a call to an object that is not migrated yet would stop {name_replicas(group)}: {why}. "
+            "Install libraries with which that version loads, and restart"
+        )
 
 
 def differing_libraries(replicas: Sequence[Replica]) -> Iterator[str]:

@@ -176,6 +176,7 @@ def _progress(case: _Case) -> Trial:
     problems = [*diagnosis.stalled(case.replicas, case.terms), *diagnosis.restless(case.replicas, case.quorums)]
     problems += [*case.evidence.stuck_calls, *diagnosis.refused_format(case.replicas, case.quorums)]
     problems += diagnosis.background_failures(case.replicas, case.quorums)
+    problems += diagnosis.unusable_versions(case.replicas)
     notes = _all("soon", diagnosis.bad_calls(case.replicas, case.quorums))
     notes += _all("note", describe_busiest(case.answering, case.quorums.weak))
     return Trial(case.evidence.ordering.is_known, _all("now", problems) + case.evidence.ordering.findings + notes)

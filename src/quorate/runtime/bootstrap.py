@@ -244,7 +244,10 @@ def _chores(assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings) -
     if isinstance(service := unwrapped(assembly.found.service), ObjectsService):
         service.load_version()  # now, so that the first report is right
         if service.versions is not None:
-            fetcher = VersionFetcher(service, service.versions.archive, assembly.replica, assembly.telemetry)
+            periods = () if assembly.found.conditions is None else assembly.found.conditions.periods
+            fetcher = VersionFetcher(service, service.versions.archive, assembly.replica, assembly.telemetry, periods)
+            fetcher.try_earlier_versions()
+            assembly.inspector.unusable_version = lambda: fetcher.unusable
             assembly.node.take_sources, assembly.inspector.lacking_versions = fetcher.take, lambda: fetcher.lacking
             yield fetcher.run(assembly.node)
     yield _log_missing_peers(assembly)

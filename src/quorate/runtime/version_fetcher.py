@@ -9,15 +9,21 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Sequence
 from contextlib import suppress
 from hashlib import sha256
+from itertools import count
 from typing import Final
 
 from quorate.core.replica import Replica
+from quorate.errors import NotReady
 from quorate.messages.history import NO_CHECKPOINT, PART_BYTES, path_of_version
 from quorate.messages.protocol import FetchState, StatePieces
 from quorate.objects.code.archive import Archive, files_of_version
+from quorate.objects.code.libraries import other_releases
 from quorate.objects.engine.service import ObjectsService
+from quorate.persistence.conditions import Period
+from quorate.runtime.disk.environment import libraries_in
 from quorate.runtime.node import Node
 from quorate.runtime.telemetry import Telemetry
 
@@ -25,6 +31,9 @@ ROUND_SECONDS: Final = 1.0
 QUIET_ROUNDS: Final = 3
 """Rounds for which a missing version is not logged, as fetching it takes one or two."""
 PARTS_MAX: Final = 64
+RETRY_ROUNDS: Final = 30
+"""Rounds between attempts to load an earlier version. The replica serves clients meanwhile."""
+_ERROR_MAX: Final = 500
 
 
 class VersionFetcher:
@@ -33,10 +42,20 @@ class VersionFetcher:
     The digest alone would not do: it is short, and does not cover the imports that early releases kept apart.
     """
 
-    def __init__(self, service: ObjectsService, archive: Archive, replica: Replica, telemetry: Telemetry) -> None:
+    def __init__(
+        self,
+        service: ObjectsService,
+        archive: Archive,
+        replica: Replica,
+        telemetry: Telemetry,
+        periods: Sequence[Period] = (),
+    ) -> None:
         self._service, self._archive, self._replica, self._telemetry = service, archive, replica, telemetry
         self._was_new = replica.is_new_or_recovering
+        self._periods = periods
         self.lacking: set[str] = set()
+        self.unusable: str | None = None
+        """Why an earlier version that the state needs cannot be loaded."""
         self._parts: dict[tuple[str, int], list[bytes]] = {}
         """The parts of an unfinished answer, by version and peer."""
         self._digests: dict[tuple[str, int], bytes] = {}
@@ -45,11 +64,15 @@ class VersionFetcher:
     async def run(self, node: Node) -> None:
         """Keep fetching what is lacking. Also retry loading the version in force, as the operator may have supplied it
         or its libraries, even if no client calls."""
-        rounds = 0
-        while True:
+        rounds, may_have_changed = 0, False
+        for number in count(1):
             await asyncio.sleep(ROUND_SECONDS)
             if self._was_new or self.lacking:
                 node.with_next_time("fetch versions", lambda *_: self.ask())
+                may_have_changed = True
+            elif may_have_changed or (self.unusable and number % RETRY_ROUNDS == 0):
+                self.try_earlier_versions()
+                may_have_changed = False
             if self._service.version_trouble is not None:
                 self._service.load_version()
             rounds = rounds + 1 if self.lacking or self._service.version_trouble else 0
@@ -59,6 +82,23 @@ class VersionFetcher:
                     f"wait for them, or copy its files from a member's `versions` to {self._archive.folders[0]}"
                 )
                 self._telemetry.say_now_and_then(logging.WARNING, "classes-missing", (), {"why": why})
+
+    def try_earlier_versions(self) -> None:
+        """Load the earlier versions that the state needs, or set `unusable`. Otherwise only a call to an idle object
+        would show that a library has broken one, by stopping all replicas."""
+        self.unusable = None
+        try:
+            needed = self._service.needed_versions() - {self._service.version_in_force} - self._archive.lost()
+            for version in sorted(needed - self._archive.lacking(needed)):
+                self._service.try_version(version)
+        except OSError:
+            pass  # a failing disk is reported by the keeper
+        except NotReady as error:
+            earlier = (other_releases(libraries_in(period)) for period in reversed(self._periods))
+            self.unusable = str(error)[:_ERROR_MAX]
+            if releases := next(filter(None, earlier), None):
+                self.unusable += f". It ran {releases} before"
+            self._telemetry.say_now_and_then(logging.WARNING, "classes-missing", (), {"why": self.unusable})
 
     def ask(self) -> None:
         """Ask each peer for the next part of each lacking version. Call this in a turn."""

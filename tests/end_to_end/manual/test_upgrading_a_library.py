@@ -175,7 +175,61 @@ def test_the_replay_check_restore_and_history_name_the_release_that_is_needed(si
     assert "could not be executed" in site.stop()[0]
     needed = "tariff 1.0 (here: 2.0)"
     assert f"the replicas ran {needed}" in run("restore backups whole --keys c")
-    assert f"At its end they had {needed}" in run(f"restore backups moment --keys c --before {last}", codes=(1,))
-    assert f"At its end they had {needed}" in run("history backups --keys c", codes=(1,))
+    assert f"ran; the replicas ran {needed}" in run(f"restore backups moment --keys c --before {last}", codes=(1,))
+    assert f"ran; the replicas ran {needed}" in run("history backups --keys c --yes", codes=(1,))
     run("backup c/replica-0 folder.backup")
     assert f"the replicas ran {needed}" in run("restore folder.backup copy --keys c", codes=(2,))
+
+
+def test_a_replay_under_another_release_needs_a_yes_even_if_it_reaches_the_signed_state(site):
+    source = TILL.replace("-> int", "-> None").replace("return tariff.FEE", "")
+    site.create(1, f"{source}\n    def wipe(self) -> None:\n        self.fees = 0\n", history_bytes=1 << 24)
+    site.start(1)
+    back_up = f"backup c backups --incremental --json --timeout {scaled(30)}"
+    run(back_up)
+    call("charge")
+    call("wipe")
+    run(back_up)
+    wipe = json.loads(run_quorate("history", "backups", "--keys", "c", "--grep", "wipe", "--json", seconds=120).stdout)
+    assert "other_libraries" not in wipe
+    site.stop()
+
+    site.start(2)
+    said = "the replicas ran tariff 1.0 (here: 2.0)"
+    for command in (
+        f"restore backups past --before {wipe['position'].partition('.')[0]}",
+        "history backups --grep wipe",
+    ):
+        refusal = run(f"{command} --keys c", codes=(1,))
+        assert said in refusal.splitlines()[-1]
+        assert refusal.rstrip().endswith("--yes")
+        done = run_quorate(*command.split(), "--keys", "c", "--yes", "--json", seconds=120)
+        assert (done.returncode, json.loads(done.stdout)["other_libraries"]) == (0, said)
+
+    call("charge")
+    last = json.loads(run(back_up))["sequence_number"]
+    site.install(1)
+    refusal = run(f"restore backups across --keys c --before {last}", codes=(1,))
+    assert "changed tariff from 1.0 to 2.0" in refusal
+    assert "use the versions" not in refusal
+
+
+def test_a_starting_replica_names_an_earlier_version_that_no_longer_loads(site):
+    site.create(1)
+    site.start(1)
+    call("charge")
+    migration = '\n    @quorate.migration("cents")\n    def upgrade(self, old: dict) -> None:\n'
+    migration += '        self.fees = 100 * old["fees"]\n'
+    for source in (f"{TILL}{migration}\nassert tariff.FEE == 1\n", TILL):
+        Path("till.py").write_text(source)
+        run(f"upgrade c till --yes --timeout {scaled(30)}")
+    site.stop()
+
+    site.start(2)
+    said = "It ran tariff 1.0 (here: 2.0) before"
+    eventually(lambda: said in run("status c", codes=(0, 1)), "the problem", 60)
+    assert re.search(f"now: .*{re.escape(said)}", run(f"doctor c --timeout {scaled(30)}", codes=(1,)))
+    site.stop()
+    site.start(1)
+    site.wait_until_healthy()
+    assert call("charge") == 1

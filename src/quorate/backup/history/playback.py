@@ -6,7 +6,7 @@ The hash chain proves the calls. Their results count only once the replay has re
 from __future__ import annotations
 
 import gc
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
 
@@ -29,6 +29,7 @@ from quorate.messages.tree import NodeKind
 from quorate.objects.code.libraries import other_releases
 from quorate.objects.engine.service import ObjectsService
 from quorate.services.loading import load_service
+from quorate.text.wording import printable
 
 
 class ReplayDiffers(BackupRefused):
@@ -42,6 +43,24 @@ def last_state(span: Span, number: int) -> Part:
 
 def _ends_of(part: Part) -> str:
     return f"its two ends, with --before {part.start.number + 1} or --before {part.end.number + 1}"
+
+
+def other_libraries(archive: Archive, before: Part, part: Part) -> str:
+    """Say how the libraries here differ from those that executed the increment *part*. Empty if they do not.
+
+    The signed state at its end does not prove such a replay: a later call may have erased a difference.
+    """
+    if changed := _changed_libraries(archive, before, part):
+        return changed
+    first, last = (archive.header_of(one).supplement.libraries for one in (before, part))
+    return f"the replicas ran {others}" if (others := other_releases(first | last)) else ""
+
+
+def _changed_libraries(archive: Archive, before: Part, part: Part) -> str:
+    first, last = (archive.header_of(one).supplement.libraries for one in (before, part))
+    names = sorted(name for name in first.keys() & last.keys() if first[name] != last[name])
+    changes = printable(", ".join(f"{name} from {first[name]} to {last[name]}" for name in names))
+    return changes and f"the replicas changed {changes} during that file, so neither release may repeat all its calls"
 
 
 def _load(archive: Archive, span: Span, filling: stored.Filling | None) -> tuple[Summary, State]:
@@ -104,17 +123,13 @@ class Playback:
                 tell(number, f"replaying batch {number:,}")
                 yield number, batch, skips
         if self.executor.checkpoint != (part.end.number, part.digest):
+            ends = self._archive, self._span[self._span.index(part) - 1], part
+            advice = "use the versions of Python, Quorate and the libraries that they ran", other_libraries(*ends)
             raise ReplayDiffers(
                 f"{part.path}: its replay does not reach the state that the replicas signed, so results after batch "
-                f"{part.start.number} are unproven: use the versions of Python, Quorate and the libraries that they ran"
-                + self._other_libraries(part)
+                f"{part.start.number} are unproven: {_changed_libraries(*ends) or '; '.join(filter(None, advice))}"
                 + (f". No replay is needed to restore {_ends_of(part)}" if part.has_state else "")
             )
-
-    def _other_libraries(self, part: Part) -> str:
-        ends = {"beginning": self._span[self._span.index(part) - 1], "end": part}
-        others = {end: other_releases(self._archive.header_of(one).supplement.libraries) for end, one in ends.items()}
-        return "".join(f". At its {end} they had {releases}" for end, releases in others.items() if releases)
 
     def steps(self) -> Iterator[tuple[int, OpenBatch, Skipping]]:
         """Like `batches`, for all increments."""
@@ -138,6 +153,10 @@ class PastRestorer(Restorer):
         self._configuration = configuration_after(self.loaded.end.number, archive.header_of(self.loaded).configuration)
         self.last, self.last_time = last, self.loaded.time
         """The number and time of the last batch that is restored."""
+        self.other_libraries = other_libraries(archive, *span[-2:]) if last < span[-1].end.number else ""
+        """Why the restored state is unproven, if it is. The end of a file never is."""
+        self.confirm: Callable[[str], object] = lambda question: None
+        """Raises unless the user accepts an unproven state."""
 
     def filling(self, near: Path) -> AbstractContextManager[stored.Filling | None]:
         """Verify the batches first. That takes a replay of its own, which runs on to a certified state."""
@@ -145,6 +164,12 @@ class PastRestorer(Restorer):
             with super().filling(near) as filling:
                 self._replay(filling, self._span[-1].end.number)
             gc.collect()  # two states need not fit in memory
+        if self.other_libraries:
+            ends = _ends_of(self._span[-1])
+            self.confirm(
+                f"Restore a moment that may have values that never existed, as {self.other_libraries}? "
+                f"The file's proven states are {ends}."
+            )
         return super().filling(near)
 
     def _replay(self, filling: stored.Filling | None, last: int) -> Playback:

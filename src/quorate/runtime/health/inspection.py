@@ -99,6 +99,7 @@ class Inspector:
         self._dialers: Mapping[int, Dialer] = {}
         self.damaged_files: Callable[[], list[str]] = list
         self.lacking_versions: Callable[[], set[str]] = set
+        self.unusable_version: Callable[[], str | None] = lambda: None
         self.duplicates: Callable[[], list[int]] = list
         self.memory: Callable[[], Memory | None] = lambda: None
         self._crashes = read_crashes(parts.folder.path)
@@ -204,6 +205,7 @@ class Inspector:
             class_versions=_versions_of(service),
             class_version=_version_in_force(service, self._parts.replica),
             lacking_versions=sorted(self.lacking_versions())[:_NAMES_MAX],
+            unusable_version=self.unusable_version(),
             libraries=dict(libraries.in_use),
             suspended_timers=service.suspended_timers()[:_NAMES_MAX],
             failed_timers=service.failed_timers()[:_NAMES_MAX],
