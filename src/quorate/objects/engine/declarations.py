@@ -17,7 +17,13 @@ from quorate.objects.declaration.annotated import (
 from quorate.objects.declaration.classes import ClassInfo, is_replicated
 from quorate.objects.validation.constraints import classes_within
 from quorate.objects.validation.record_checks import check_of, has_own_checks
-from quorate.objects.validation.validators import Validator, is_always_revalidated, records_named_in, skipped_in
+from quorate.objects.validation.validators import (
+    Validator,
+    is_always_revalidated,
+    records_named_in,
+    settings_for_limits,
+    skipped_in,
+)
 from quorate.objects.values.annotations import (
     declares_check,
     field_hints,
@@ -64,11 +70,13 @@ def _unenforceable(info: ClassInfo) -> Iterator[str]:
                     f"the checks of a {cls.__name__} in {title} cannot be repeated, as its `InitVar` does not travel: "
                     "make that a field, let a class method take it, or use `SkipValidation`"
                 )
+    validators = [Validator(hint, title) for title, hint in places.items()]
     for cls in {cls for hint in places.values() for cls in records_within(hint, skips=False)}:
-        places |= {f"{cls.__name__}.{name}": hint for name, hint in field_hints(cls).items()}
-    for title, hint in places.items():
-        if declares_check(hint) and (problem := Validator(hint, title).problem):
-            yield f"the annotation of {title} cannot be enforced, as {problem}"
+        config, hints = settings_for_limits(cls), field_hints(cls).items()
+        validators += (Validator(hint, f"{cls.__name__}.{name}", config=config) for name, hint in hints)
+    for validator in validators:
+        if declares_check(validator.hint) and (problem := validator.problem):
+            yield f"the annotation of {validator.title} cannot be enforced, as {problem}"
 
 
 def records_within(hint: Any, *, skips: bool = False) -> set[type]:

@@ -20,7 +20,8 @@ from quorate.objects.values import codec
 from quorate.objects.values.annotations import declares_check
 from quorate.objects.values.forms import FORMS
 from quorate.objects.values.hints import ANY, VARIABLE, Record, Scalar, Type, record_of
-from quorate.objects.values.instances import generic_origin_of, layout_of
+from quorate.objects.values.instances import FIELDS_SET, generic_origin_of, layout_of
+from quorate.objects.values.records import is_model
 from quorate.objects.values.scopes import Scope
 from quorate.objects.values.typed import have_types
 from quorate.objects.values.validation_errors import is_validation_error
@@ -169,9 +170,15 @@ class Check:
 
     def _violations(self, value: Any, own: Constraint | None) -> Iterator[_Violation]:
         records = _records_in(value) if self._has_records else []
-        parts = [(one, values[name]) for check, _, values in records for name, one in check.fields if name in values]
-        for constraint, part in [(own, value), *parts] if own else parts:
-            if not constraint.passes(part) and (error := _failure(partial(constraint.enforce, part, self._copy))):
+        parts = [
+            (one, values[name], is_model(type(record)) and name in getattr(record, FIELDS_SET))
+            for check, record, values in records
+            for name, one in check.fields
+            if name in values
+        ]
+        for constraint, part, is_set in [(own, value, False), *parts] if own else parts:
+            enforce = partial(constraint.enforce, part, self._copy, is_set=is_set)
+            if not constraint.passes(part) and (error := _failure(enforce)):
                 yield error, _keys_of(error, constraint, part)
         trusted = _marked(records, self._skipped)
         for check, _, values in records:

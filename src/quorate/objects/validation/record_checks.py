@@ -15,9 +15,14 @@ from quorate.objects.validation.validators import (
     Validator,
     checks_in,
     has_own_settings,
+    hints_with_metadata,
+    inherited_limits,
     is_always_revalidated,
     is_limit,
+    is_limited_by,
+    records_named_in,
     runs_code,
+    settings_for_limits,
     skipped_in,
 )
 from quorate.objects.values import codec
@@ -32,7 +37,6 @@ from quorate.objects.values.annotations import (
 from quorate.objects.values.instances import EXTRA, FIELDS_SET, PRIVATE, Layout, layout_of
 from quorate.objects.values.records import (
     annotations_of,
-    config_of,
     init_variables_of,
     input_names,
     is_model,
@@ -44,8 +48,6 @@ from quorate.objects.values.validation_errors import note_input
 _REFUSALS: Final = (ValueError, TypeError, AttributeError)
 _CONTENTS: Final = "[...]"
 """The name under which the items of a subclass of `list` and its like count as a field."""
-_LIMITS_IN_CONFIG: Final = {"str_min_length": str, "str_max_length": str, "allow_inf_nan": float}
-_FOR_LIMITS: Final = (*_LIMITS_IN_CONFIG, "regex_engine", "use_enum_values")
 
 
 class Constraint:
@@ -55,7 +57,8 @@ class Constraint:
         self.validator: Final = validator
         self._default: Final = default
         checks = [one for one in checks_in(validator.hint) if not is_limits or is_limit(one)]
-        self.is_pure: Final = not any(map(runs_code, checks))
+        inside = (note for one in hints_within(validator.hint, is_deep=True) for note in notes_of(one) if is_limits)
+        self.is_pure: Final = not any(map(runs_code, (*checks, *filter(is_limit, inside))))
         """Whether it runs no code of the user's, and reads no clock."""
         self._may_convert: Final = is_limits and not any(map(is_pydantic_type, checks))
         """Conversions such as `to_lower` are no limits. But only pydantic can tell that a text is no `HttpUrl`."""
@@ -74,9 +77,12 @@ class Constraint:
         except (ValueError, TypeError, ArithmeticError):
             return False
 
-    def enforce(self, value: Any, copy: Callable[[Any], Any], *, may_convert: bool = False) -> None:
-        """Raise unless pydantic makes an equal value from a copy of this one, or from its serialized form."""
-        if self._default is not None and are_equal(self._default(), value):
+    def enforce(
+        self, value: Any, copy: Callable[[Any], Any], *, may_convert: bool = False, is_set: bool = False
+    ) -> None:
+        """Raise unless pydantic makes an equal value from a copy of this one, or from its serialized form. A value that
+        *is_set* is no default, even if it equals that."""
+        if self._default is not None and not is_set and are_equal(self._default(), value):
             return
         validator = self.validator
         try:
@@ -109,14 +115,15 @@ class RecordCheck:
 
     def __init__(self, layout: Layout) -> None:
         self.layout: Final = layout
-        cls, hints = layout.cls, field_hints(layout.cls) | _other_hints(layout)
+        cls = layout.cls
+        is_pydantics = is_pydantic_class(cls) or has_own_settings(cls)
+        hints = (hints_with_metadata if is_pydantics else field_hints)(cls) | _other_hints(layout)
         self._is_model: Final = is_model(cls)
         self.is_plain: Final = not layout.caches if self._is_model else layout.is_plain_record and not layout.has_hooks
         """Whether `values_of` runs no code of the user's."""
         self.skipped: Final = tuple(one for hint in hints.values() for one in skipped_in(hint))
         found = {name: self._constraint(name, hint) for name, hint in hints.items()}
         self.fields: Final = [(name, one) for name, one in found.items() if one is not None]
-        is_pydantics = is_pydantic_class(cls) or has_own_settings(cls)
         self._validator: Final = Validator(cls, cls.__name__) if is_pydantics else None
         self._of_attrs: Final = [one for one in getattr(cls, "__attrs_attrs__", ()) if one.validator is not None]
         has_code = bool(is_pydantics or self._of_attrs or post_init_of(cls)) and cls.__module__ != "pydantic.main"
@@ -126,14 +133,11 @@ class RecordCheck:
 
     def _constraint(self, name: str, hint: Any) -> Constraint | None:
         cls, default = self.layout.cls, self.layout.defaults.get(name)
-        title, config = (
-            f"{cls.__name__}.{name}",
-            {key: one for key, one in config_of(cls).items() if key in _FOR_LIMITS},
-        )
-        limited = [kind for key, kind in _LIMITS_IN_CONFIG.items() if key in config]
-        is_limited = any(one in limited for one in hints_within(hint))
+        title, config = f"{cls.__name__}.{name}", settings_for_limits(cls)
+        is_limited = is_limited_by(config, hint)
         if is_pydantic_class(cls):  # its constructor runs the other checks
-            if is_limited or any(map(is_limit, checks_in(hint))):
+            is_passed_on = any(inherited_limits(one, config) for one in records_named_in(hint))
+            if is_limited or is_passed_on or any(map(is_limit, checks_in(hint))):
                 return Constraint(Validator(hint, title, Depth.LIMITS, config), default, is_limits=True)
         elif is_limited or declares_check(hint):
             return Constraint(Validator(hint, title, Depth.OUTSIDE_RECORDS, config), default)

@@ -6,6 +6,7 @@ import warnings
 from collections import abc, defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import is_dataclass
 from enum import Enum, auto
 from functools import cached_property, partial
 from importlib import import_module
@@ -50,6 +51,11 @@ _UNENFORCEABLE: Final = {
 }
 _OTHER_LIMITS: Final = ("AllowInfNan", "SkipValidation", "UrlConstraints", "UuidVersion")
 _FOR_INPUT: Final = ("Discriminator", "Tag", "FailFast")
+_LIMITS_IN_CONFIG: Final = {"str_min_length": str, "str_max_length": str, "allow_inf_nan": float}
+_LIMITS_IN_METADATA: Final = (
+    *("gt", "ge", "lt", "le", "multiple_of", "allow_inf_nan", "max_digits", "decimal_places"),
+    *("min_length", "max_length", "pattern"),
+)
 
 
 class Depth(Enum):
@@ -152,7 +158,12 @@ class Validator:
         if isinstance(cls, type) and (layout := layout_of(cls)) is not None and layout.fields:
             if self._depth is Depth.WHOLE and not self.takes_instances_of(cls):
                 return hint
-            return _instance_of(cls, within if any(map(declares_check, parts)) else None)
+            fields = inherited_limits(cls, self._config) if self._depth is Depth.LIMITS else {}
+            defaults = {name: layout.defaults.get(name) for name in fields}
+            if any(map(declares_check, parts)):  # as in `Box[PositiveInt]`
+                hints = field_hints(cls).items()
+                fields = {name: one for name, one in hints if TypeVar in map(type, hints_within(one))} | fields
+            return _instance_of(cls, {name: within(one) for name, one in fields.items()}, defaults, self._config)
         return _generic(cls, arguments) if parts else hint
 
     def _notes(self, hint: Any) -> list[Any]:
@@ -160,7 +171,7 @@ class Validator:
         if self._depth is Depth.WHOLE:  # JSON has to be parsed
             return [one for one in notes if _name_of(one) != "SkipValidation" or not _has_records(declared)]
         notes = [one for note in notes for one in (note.metadata if _name_of(note) == "FieldInfo" else [note])]
-        left_out = (*_FOR_INPUT, "Strict") if _has_records(declared) else _FOR_INPUT
+        left_out = (*_FOR_INPUT, "Strict", "InstanceOf") if _has_records(declared) else _FOR_INPUT
         notes = [one for one in notes if _name_of(one) not in left_out]
         return list(filter(is_limit, notes)) if self._depth is Depth.LIMITS else notes
 
@@ -190,22 +201,63 @@ def _typed_dict(cls: Any, rewrite: Callable[[Any], Any], *, has_aliases: bool) -
     return made
 
 
-def _instance_of(cls: type, rewrite: Callable[[Any], Any] | None) -> Any:
-    """An instance check: `Any` would disarm `PositiveInt | Model`. With *rewrite*, it also checks the fields that have
-    a type variable, as in `Box[PositiveInt]`."""
+def _instance_of(cls: type, fields: dict[str, Any], defaults: Mapping[str, Any], config: Mapping[str, Any]) -> Any:
+    """An instance check: `Any` would disarm `PositiveInt | Model`. It also checks the *fields* whose limits depend on
+    where the record is, unless they have what their *defaults* make."""
     pydantic, schemas = import_module("pydantic"), import_module("pydantic_core").core_schema
     instance = Annotated[Any, pydantic.GetPydanticSchema(lambda *_: schemas.is_instance_schema(cls))]
-    if rewrite is None:
+    if not fields:
         return instance
-    hints = field_hints(cls).items()
-    fields = {name: rewrite(hint) for name, hint in hints if TypeVar in map(type, hints_within(hint))}
-    adapter = pydantic.TypeAdapter(import_module("typing_extensions").TypedDict(cls.__name__, fields))
+    members = import_module("typing_extensions").TypedDict(cls.__name__, fields, total=False)
+    members.__pydantic_config__ = {**config, "arbitrary_types_allowed": True}
+    adapter = pydantic.TypeAdapter(members)
 
     def check(record: Any) -> Any:
         values = {name: getattr(record, name) for name in fields}
+        values = {name: one for name, one in values.items() if not (make := defaults.get(name)) or make() != one}
         return record if adapter.validate_python(values) == values else None
 
     return Annotated[instance, pydantic.AfterValidator(check)]
+
+
+def settings_for_limits(cls: type) -> dict[str, Any]:
+    """The part of a class's configuration that the limits of its fields depend on."""
+    keys = (*_LIMITS_IN_CONFIG, "regex_engine", "use_enum_values")
+    return {key: one for key, one in config_of(cls).items() if key in keys}
+
+
+def is_limited_by(config: Mapping[str, Any], hint: Any) -> bool:
+    """Whether a configuration limits the values of an annotation, outside of its records."""
+    limited = [kind for key, kind in _LIMITS_IN_CONFIG.items() if key in config]
+    return any(
+        one in limited or (config.get("use_enum_values") and isinstance(one, type) and issubclass(one, Enum))
+        for one in hints_within(hint)
+    )
+
+
+def hints_with_metadata(cls: type) -> dict[str, Any]:
+    """The annotations of a record's fields, with the limits that pydantic reads from `field(metadata=...)`."""
+    hints = dict(field_hints(cls))
+    for name, field in getattr(cls, "__dataclass_fields__", {}).items():
+        limits = {key: field.metadata[key] for key in _LIMITS_IN_METADATA if key in field.metadata}
+        if limits and name in hints:
+            hints[name] = Annotated[hints[name], import_module("pydantic").Field(**limits)]
+    return hints
+
+
+def inherited_limits(cls: type, config: Mapping[str, Any], outer: tuple[type, ...] = ()) -> dict[str, Any]:
+    """The fields of a plain dataclass that have limits only inside one of pydantic's classes, which has *config*."""
+    if cls in outer or not is_dataclass(cls) or is_pydantic_class(cls) or has_own_settings(cls):
+        return {}
+    found = {
+        name: hint
+        for name, hint in hints_with_metadata(cls).items()
+        if hint is not field_hints(cls)[name]
+        or is_limited_by(config, hint)
+        or any(inherited_limits(one, config, (*outer, cls)) for one in records_named_in(hint))
+    }
+    leading_back = {name: hint for name, hint in field_hints(cls).items() if cls in hints_within(hint, is_deep=True)}
+    return found and leading_back | found
 
 
 def _is_opaque(hint: Any) -> bool:

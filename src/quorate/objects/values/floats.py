@@ -23,6 +23,7 @@ from quorate.objects.values.hints import (
     classes_of,
     record_of,
 )
+from quorate.objects.values.instances import layout_of
 
 
 def refuse_floats(declared: Type, value: Any, title: str, before: Callable[[], Any] | None = None) -> None:
@@ -60,6 +61,14 @@ def _floats(declared: Type, value: Any, place: str) -> Iterator[tuple[str, str]]
             declared if is_dictionary or type(value) is declared.cls else record_of(type(value))
         ).fields.items():
             item = value.get(name) if is_dictionary else getattr(value, name, None)
-            yield from _floats(field, item, f"{declared.name}.{name}")
+            found = list(_floats(field, item, at := f"{declared.name}.{name}"))
+            if found and found != _floats_in_default(type(value), name, field, at):
+                yield from found
     elif declared.hint is Decimal and isinstance(value, float):
         yield place, repr(value)
+
+
+def _floats_in_default(cls: type, name: str, declared: Type, place: str) -> list[tuple[str, str]]:
+    """Defaults are not checked, so `price: Decimal = 0.0` is allowed."""
+    make = None if (layout := layout_of(cls)) is None else layout.defaults.get(name)
+    return list(_floats(declared, make(), place)) if make is not None and declared.fits(make()) else []

@@ -1,0 +1,102 @@
+"""A stored record keeps its limits, however its class declares them, and what pydantic accepts can be loaded."""
+
+from dataclasses import dataclass, field
+from decimal import Decimal
+from enum import Enum
+
+import pydantic
+import pytest
+from pydantic import BaseModel, Field, InstanceOf, PositiveInt
+
+import quorate
+from quorate.testing import LocalCluster
+
+Status = Enum("Status", {"OPEN": "open", "PAID": "paid"})
+
+
+class Order(BaseModel, use_enum_values=True):
+    value: Status
+
+
+@pydantic.dataclasses.dataclass
+class Stock:
+    value: int = field(default=1, metadata={"gt": 0, "unit": "kg"})
+
+
+class Count(BaseModel):
+    value: PositiveInt = 0
+
+
+@dataclass
+class Label:
+    value: str = "a default is not checked"
+    inner: "Label | None" = None
+
+
+class Parcel(BaseModel, str_max_length=3):
+    inner: Label
+
+
+@dataclass
+class Weight:
+    value: int = field(metadata={"gt": 0})
+
+
+class Load(BaseModel):
+    inner: Weight
+
+
+class Password(BaseModel, regex_engine="python-re"):
+    value: str = Field(pattern="^(?!x)")
+
+
+class Price(BaseModel):
+    value: Decimal = 0.0
+
+
+def shelf_for(hint):
+    @quorate.replicated
+    class Shelf:
+        record: hint | None = None
+
+        def put(self, record: hint) -> None:
+            self.record = record
+
+        def change(self, value=None):
+            record = self.record
+            while getattr(record, "inner", None):
+                record = record.inner
+            if value is not None:
+                record.value = value
+            return record.value
+
+    return LocalCluster().open(Shelf, "a")
+
+
+@pytest.mark.parametrize(
+    ("hint", "record", "valid", "wrong"),
+    [
+        (Order, Order(value="open"), "paid", "bogus"),
+        (Stock, Stock(), 2, -5),
+        (Count, Count(), 1, 0),
+        (Parcel, Parcel(inner={}), "abc", "abcd"),
+        (Parcel, Parcel(inner={"inner": {}}), "abc", "abcd"),
+        (Load, Load(inner={"value": 1}), 2, 0),
+        (Password, Password(value="a"), "b", "x"),
+        (InstanceOf[Count], Count(), 1, -1),
+    ],
+)
+def test_a_limit_holds_in_a_stored_record(hint, record, valid, wrong):
+    shelf = shelf_for(hint)
+    shelf.put(record)
+    shelf.change(valid)
+    with pytest.raises(pydantic.ValidationError):
+        shelf.change(wrong)
+    assert shelf.change() == valid
+
+
+def test_a_float_may_be_the_default_of_a_decimal():
+    shelf = shelf_for(Price)
+    shelf.put(Price())
+    with pytest.raises(TypeError, match="declared as a Decimal"):
+        shelf.change(0.5)
