@@ -3,10 +3,11 @@
 import json
 from base64 import b64decode
 from dataclasses import dataclass
-from enum import Enum
+from enum import Enum, StrEnum
 from random import Random
-from typing import Annotated, Generic, NamedTuple, TypedDict, TypeVar
+from typing import Annotated, Any, Generic, NamedTuple, TypedDict, TypeVar
 
+import attrs
 import pydantic
 import pytest
 from pydantic import Base64Bytes, Base64Str, BaseModel, Field, Json, SecretBytes, SecretStr, SkipValidation
@@ -136,6 +137,64 @@ def test_the_stars_of_a_secret_never_overwrite_it(login):
     replica.open(cls, "a").put(login)
     assert "stars" in sent_back(replica, cls)[1]["message"]
     assert replica.open(cls, "a").load() == login
+
+
+class Settings(BaseModel):
+    token: str | SecretStr = ""
+    others: dict[str, Any] = {}
+
+
+class Hashed(BaseModel):
+    password: Annotated[SecretStr, pydantic.AfterValidator(lambda one: SecretStr("#" + one.get_secret_value()))]
+
+
+@pytest.mark.parametrize(
+    ("hint", "value"),
+    [
+        (Settings, Settings(token=SecretStr("secret"))),
+        (Settings, Settings(others={"a": SecretStr("secret")})),
+        (Hashed, Hashed(password="secret")),
+        (str | SecretStr, SecretStr("secret")),
+        (list[str] | list[SecretStr], [SecretStr("secret")]),
+        (Any, [SecretStr("secret")]),
+    ],
+)
+def test_stars_are_refused_wherever_a_secret_may_be(hint, value):
+    replica, cls = desk_for(hint)
+    replica.open(cls, "a").put(value)
+    assert "stars" in sent_back(replica, cls)[1]["message"]
+    assert replica.open(cls, "a").load() == value
+
+
+@pytest.mark.parametrize(("hint", "state_format"), [(list[str], 7), (Any, 6)])
+def test_stars_are_text_elsewhere_and_in_format_6(hint, state_format):
+    replica, cls = desk_for(hint)
+    replica.state_format = state_format
+    assert call_json(replica, cls, "save", value=["*" * 10]) is None
+
+
+Status = StrEnum("Status", {"OPEN": "open"})
+
+
+@pytest.mark.parametrize(("hint", "shown"), [(list[str], "open"), (list[Status | str], "open"), (list[Status], "OPEN")])
+def test_a_member_of_an_enum_keeps_its_text_where_text_is_declared(hint, shown):
+    @quorate.replicated
+    class Door:
+        def load(self) -> hint:
+            return [Status.OPEN]
+
+    assert call_json(Replica(Door), Door, "load") == [shown]
+
+
+@attrs.define
+class Cents:
+    amount: int = attrs.field(converter=lambda euros: euros * 100)
+
+
+def test_a_result_that_a_converter_would_change_is_refused():
+    replica, cls = desk_for(Cents)
+    replica.open(cls, "a").put(Cents(1))
+    assert "would change its `amount`" in call_json(replica, cls, "load")["message"]
 
 
 class Decoded(BaseModel):

@@ -43,7 +43,7 @@ from quorate.objects.values.hints import (
 )
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.records import allows_extras, field_aliases, input_names, is_model, is_pydantic_dataclass
-from quorate.objects.values.texts import parser_of
+from quorate.objects.values.texts import MASK, parser_of
 
 PLACE: Final = "__quorate_place__"
 """The attribute of an exception with the path of the refused value, and the cause if the message has more than that."""
@@ -105,6 +105,11 @@ class Reader:
             raise ValueError(f"an argument is nested more than {_DEPTH_MAX} deep")
         if type(declared) is Record and has_feature(features.PLAIN_RECORDS):
             declared = with_bounds(declared)
+        if type(value) is str and value == MASK and _may_be_secret(declared) and has_feature(features.PLAIN_RECORDS):
+            # No TypeMismatch, after which a union would take them as text.
+            refusal = ValueError(f"the stars at `{path}` may only stand for a secret: send the secret itself")
+            vars(refusal)[PLACE] = path, None
+            raise refusal
         self._depth += 1
         try:
             return self._dispatch(declared, value, path)
@@ -221,6 +226,11 @@ class Reader:
 
     def _field(self, record: Record, name: str, value: Any, path: str) -> Any:
         return self.convert(record.fields.get(name, ANY), value, path)
+
+
+def _may_be_secret(declared: Type) -> bool:
+    """Pydantic's own types, such as `SecretStr`, count as `Any` too."""
+    return any(one.hint is Any for one in alternatives(declared))
 
 
 def _aliases(record: Record) -> abc.Mapping[str, str | None]:

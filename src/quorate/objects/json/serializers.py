@@ -143,7 +143,8 @@ def may_be_changed(cls: type) -> bool:
     has_users = any(
         set(serializers_in(one)) - {*AS_TEXT} or (isinstance(one, type) and _decorated(one)) for one in inside
     )
-    return has_own_checks(cls) and not has_users
+    has_converters = any(one.converter for one in getattr(cls, "__attrs_attrs__", ()))
+    return (has_own_checks(cls) or has_converters) and not has_users
 
 
 def write_json(written: bytes, declared: Type, classes: CollectingScope, read_again: Collection[type]) -> Any:

@@ -119,7 +119,9 @@ class _Converter:
             hints = [one.hint for one in options]
             return str(_scalar(value)) if Decimal in hints and type(value) not in hints else _scalar(value)
         if isinstance(value, StandIn):
-            return member_name(value) or self._instance(value, [one for one in options if isinstance(one, Record)])
+            if name := member_name(value):
+                return self._member(value, name, options)
+            return self._instance(value, [one for one in options if isinstance(one, Record)])
         if isinstance(value, Mapping):
             for cls in (one.cls for one in options if self._classes is not None and isinstance(one, Record)):
                 hidden = excluded_fields(cls) if issubclass(cls, dict) else ()
@@ -130,6 +132,12 @@ class _Converter:
         matching = [one for one in options if type(one) in (Collection, Row, Record)]
         items = list(map(self.convert, value, item_types(matching[0] if len(matching) == 1 else ANY, value)))
         return sorted(items, key=set_order) if isinstance(value, Set) else items
+
+    def _member(self, value: StandIn, name: str, options: list[Type]) -> str:
+        """Where `str` is declared, the name of a member of a `StrEnum` would come back as another text."""
+        cls: Any = (self._classes or {}).get((value.parts.name, value.parts.module), object)
+        is_text = issubclass(cls, str) and any(one.hint is str for one in options)
+        return str.__str__(cls[name]) if is_text and has_feature(features.PLAIN_RECORDS) else name
 
     def _instance(self, value: StandIn, records: list[Record]) -> Any:
         parts = value.parts
