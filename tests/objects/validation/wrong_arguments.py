@@ -90,8 +90,8 @@ def outcomes():
 
         replica = Replica(Desk)
         for text in (json.dumps({"part": value}) for value in VALUES):
-            reply = replica.ask(encode_call("Desk", "a", "take.json", {"value": parse_word(text)}), False)
-            with warnings.catch_warnings(action="ignore"):
+            with warnings.catch_warnings(action="ignore"):  # pytest would raise them, unlike the other process
+                reply = replica.ask(encode_call("Desk", "a", "take.json", {"value": parse_word(text)}), False)
                 verdict = _pydantics_verdict(model, text)
             found[f"{number} {text}"] = [verdict, not isinstance(decode_answer(reply), Returned), repr(reply)]
     return found
