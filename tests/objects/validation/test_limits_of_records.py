@@ -9,6 +9,8 @@ import pytest
 from pydantic import BaseModel, Field, InstanceOf, PositiveInt
 
 import quorate
+from quorate.objects.declaration.classes import class_info
+from quorate.objects.engine.declarations import lost_checks
 from quorate.testing import LocalCluster
 
 Status = Enum("Status", {"OPEN": "open", "PAID": "paid"})
@@ -100,3 +102,11 @@ def test_a_float_may_be_the_default_of_a_decimal():
     shelf.put(Price())
     with pytest.raises(TypeError, match="declared as a Decimal"):
         shelf.change(0.5)
+
+
+def test_an_upgrade_asks_for_no_change_to_the_classes_of_quorate():
+    @quorate.replicated
+    class Jobs(quorate.Queue[Label]):
+        pass
+
+    assert lost_checks({"Jobs": class_info(Jobs)}) == []

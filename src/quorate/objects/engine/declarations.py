@@ -100,6 +100,7 @@ def lost_checks(infos: Mapping[str, ClassInfo]) -> list[str]:
         f"{_line_for(cls)}"
         for cls in classes
         if has_own_checks(cls) and not is_always_revalidated(cls) and not issubclass(cls, msgspec.Struct)
+        if not cls.__module__.startswith("quorate.")
     })  # fmt: skip
 
 
