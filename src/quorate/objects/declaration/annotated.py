@@ -13,6 +13,7 @@ from quorate.objects.values.annotations import hints_within, involves_pydantic, 
 
 def annotation_of(info: ClassInfo, field: str) -> Any:
     """The whole annotation of a field, with its constraints."""
+    _ = info.defaults  # it puts back the defaults that a `@dataclass` above has removed
     default = getattr(info.cls, field)
     return with_default(info.hints[field], default.default if isinstance(default, dataclasses.Field) else default)
 
