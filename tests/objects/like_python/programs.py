@@ -121,8 +121,8 @@ class Method:
         return re.sub(r"\$change\((.*)\)", lambda found: field.kind.change(found[1]), filled)
 
     def _given(self, hint, value):
-        """A value that is written in the method, or is an argument."""
-        if self.random.random() < 0.25:
+        """A value that is written in the method, or is an argument. Replicas refuse one that its checks would change."""
+        if self.random.random() < 0.25 or "Taxed" in value:
             return f"({value})"
         name = f"x{len(self.parameters)}"
         self.parameters.append(f"{name}: {hint}" if self.is_simple or self.random.random() < 0.7 else name)

@@ -696,10 +696,11 @@ def test_a_timer_waits_until_a_migration_that_raises_is_corrected(bank_of, fault
     bank["a"].do("self.x = 1; self.y.append(5); quorate.call_later(1, self._ring)")
     bank.switch(f"{RING}\n{faulty.format(0)}")
     times = []
-    for _ in range(12):
+    for state_format in (*[6] * 12, 7):
         times.append(bank.service.next_deadline())
-        bank.service.tick(Context(b"", times[-1], b"", 1))
+        bank.service.tick(Context(b"", times[-1], b"", 1, state_format=state_format))
     assert (times[1] - times[0], times[-1] - times[-2]) == (10**6, 300 * 10**6)
+    assert bank.service.failed_timers() == [("Account._ring", "ZeroDivisionError", 1)]
     with pytest.raises(ZeroDivisionError, match="could not be brought up to date"):
         bank["a"].show("self.y[0]")
     bank.restart()
