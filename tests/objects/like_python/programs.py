@@ -121,7 +121,7 @@ class Method:
         return re.sub(r"\$change\((.*)\)", lambda found: field.kind.change(found[1]), filled)
 
     def _given(self, hint, value):
-        """A value that is written in the method, or is an argument. Replicas refuse one that its checks would change."""
+        """A value that is written in the method, or is an argument unless its checks would change it."""
         if self.random.random() < 0.25 or "Taxed" in value:
             return f"({value})"
         name = f"x{len(self.parameters)}"
