@@ -129,6 +129,18 @@ def test_a_dropped_timer_waits_alone_and_stops_repeating(bank_of):
     assert bank["a"].count() == 2
 
 
+def test_after_three_drops_a_key_s_timers_of_that_method_are_kept_without_a_run(bank_of):
+    bank = bank_of(BODY)
+    for number, name in enumerate("abcde"):
+        bank[name].set(1)
+        bank[name].once()
+        tick(bank, 2, "skip_tick" if number in (0, 2, 3) else "tick")
+    assert [bank[name].count() for name in "abcde"] == [0, 1, 0, 0, 0]
+    administer(bank, RETRY_TIMERS, numbers=[])
+    tick(bank)
+    assert [bank[name].count() for name in "abcde"] == [1] * 5
+
+
 def test_failed_timers_go_with_their_object(bank_of):
     bank = bank_of(BODY)
     bank["a"].once()

@@ -46,7 +46,9 @@ def tick(service: ObjectsService, context: Context) -> None:
     if _has_indexing(service.table):
         call_nested(_index_some, service, registry, context)
     for index, (number, timer) in enumerate(_take_all_due(service, context)):
-        if context.state_format >= features.TIMER_POSITIONS and not service.positions.begin_timer(index, timer.client):
+        has_position = context.state_format >= features.TIMER_POSITIONS
+        is_dropped = has_position and not service.positions.begin_timer(index, timer.client)
+        if is_dropped or timers.is_dropped_often(service.table, timer):
             _suspend(service, registry, number, timer, context)
             continue
         if context.state_format >= features.SHARED_LIMIT and service.positions.postpones_timer(context):

@@ -29,6 +29,7 @@ def note_exception(rows: Rows, time: int, number: int, timer: Timer, error: Exce
 def note_drop(rows: Rows, time: int, number: int, timer: Timer) -> None:
     """Keep a timer that was dropped. It stops repeating, or it would hold up the cluster each time."""
     timers.remove(rows, number + COPY)
+    timers.count_drop(rows, timer)
     timers.insert_failed(rows, number, replace(timer, failure=Failure(time, DROPPED, b"")))
 
 
@@ -39,6 +40,7 @@ def some(rows: Rows, most: int) -> Iterator[tuple[int, Timer]]:
 
 def discard(rows: Rows, number: int) -> Timer:
     """Remove a failed timer, or the record of a repeating one's failure. Raises LookupError."""
+    timers.forget_drops(rows)
     for one in (number, number + COPY) if 0 < number < COPY else ():
         if timers.has_failed(rows, one) and (timer := timers.remove(rows, one)) is not None:
             return timer

@@ -40,6 +40,8 @@ COPY: Final = 1 << 62
 _RETRIES: Final = b"\0retries of timers"
 """Row key of how often all failed timers were told to run again."""
 _FAILURES: Final = b"\0timer failures"
+_DROPS: Final = b"\0timers dropped"
+_DROPS_MAX: Final = 3
 _NUMBERS: Final = b"\0timer numbers"
 _HEAP: Final = b"\0timers"
 """Key prefix of the heaps' slots, and of their sizes (`_size_key`)."""
@@ -337,9 +339,27 @@ def is_suspended(rows: Rows, timer: Timer) -> bool:
     return (timer.kind, timer.method) in suspended(rows)
 
 
+def count_drop(rows: Rows, timer: Timer) -> None:
+    """Count a dropped timer against its method and the key that has set it."""
+    _add_to(rows, _DROPS, (timer.kind, timer.method, timer.client.hex()), 1)
+
+
+def is_dropped_often(rows: Rows, timer: Timer) -> bool:
+    """Whether this key's timers of this method count as dropped without a run. Each drop holds up the cluster, and one
+    mistake may be in thousands of timers."""
+    return _counts(rows, _DROPS).get((timer.kind, timer.method, timer.client.hex()), 0) >= _DROPS_MAX
+
+
+def forget_drops(rows: Rows) -> None:
+    """Let all keys' timers run again when they are due."""
+    if rows.get(_DROPS) is not None:  # before state format 5, each `put` is charged
+        rows.put(_DROPS, None)
+
+
 def resume_all(rows: Rows) -> None:
     """Let all failed and suspended timers run again, as after a change of version."""
     rows.put(_SUSPENDED, None)
+    forget_drops(rows)
     if _size(rows, FAILED):
         next_number(rows, _RETRIES)
 
