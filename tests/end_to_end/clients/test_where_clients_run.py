@@ -140,10 +140,12 @@ FIRST_CALLS = {
     "next_answer": "assert asyncio.run(cluster.next_answer(b'no call', None))",
     "open": "assert cluster.open(Counter, 'forked', timeout=60).add()",
     "query": "assert cluster.query(b'no call')",
+    "tail": "assert next(cluster.tail(pages.get, 'first')) == ([1], 'c')",
     "together": "assert cluster.together(quorate.call(hits.value)) == [0]",
     "watch": "assert next(cluster.watch(hits)).total == 0",
 }
 FORKS = """
+(pages := cluster.open(quorate.Dict, "pages")).set("first", ([1], "c"))
 other = cluster.open(Counter, f"other {{os.getpid()}}")
 watch = cluster.watch(quorate.call(other.value))
 next(watch)

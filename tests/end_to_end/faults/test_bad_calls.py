@@ -143,7 +143,7 @@ def test_each_mistake_fails_alone_and_stays_dropped(start_cluster, call, tmp_pat
     assert type(call(shop, "match")[0]) is quorate.CallAborted
     status = run_quorate("status", str(shop)).stdout
     assert ("is suspended from Shop.match until" in status, cluster.output.count("restarting")) == (True, restarts)
-    assert "PROBLEM: the timers of `Shop.loop` are suspended" in status
+    assert "PROBLEM: a timer of `Shop.loop` has failed with CallAborted" in status
     assert "were dropped" in status
     assert run_quorate("client", "resume", str(shop)).returncode == 0
     status = run_quorate("status", str(shop)).stdout
