@@ -135,7 +135,7 @@ groups:
         annotations: {summary: "The memory of replica {{ $labels.replica }} is nearly full"}
 
       - alert: QuorateTimerFailed
-        expr: count by (cluster_id, method, exception) (quorate_failed_timers) * 3 > on (cluster_id) group_left max by (cluster_id) (quorate_replicas) - 1
+        expr: count by (cluster_id, method, exception) (quorate_failed_timers > 0) * 3 > on (cluster_id) group_left max by (cluster_id) (quorate_replicas) - 1
         labels: {severity: warning}
         annotations: {summary: "A timer of {{ $labels.method }} has failed with {{ $labels.exception }}"}
 

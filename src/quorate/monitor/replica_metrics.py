@@ -141,7 +141,7 @@ def _add_trouble(families: Families, report: Report) -> None:
     families.gauge("dropped_calls", "Dropped calls that still count against their keys.", dropped)
     families.gauge("suspensions", "Methods that are suspended for a key, or whose timers are.", len(suspended))
     text = "Timers that have raised or were dropped."
-    for method, exception, count in report.failed_timers:
+    for method, exception, count in report.failed_timers or [("", "", 0)]:
         families.gauge("failed_timers", text, count, method=method, exception=exception)
     text = "What it noticed that correct members do not send, and damage to its files."
     families.counter("incidents", text, sum(report.incidents.values()))
