@@ -167,13 +167,23 @@ def tcp_info(descriptor: int, size: int) -> bytes:
         return connected.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, size)
 
 
-def silence_before_close(descriptor: int) -> float:
+def silence_before_close(connected: socket.socket) -> float:
     """Return the seconds between a TCP peer's last data and its close, read or not. 0 if it is open. Linux only."""
-    with suppress(OSError, struct.error):
-        state, since_data, since_close = _TCP_TIMES.unpack(tcp_info(descriptor, _TCP_TIMES.size))
-        if state in (_TCP_CLOSE, _TCP_CLOSE_WAIT):
-            return float(since_data - since_close) / 1000
-    return 0.0
+    if not IS_LINUX:
+        return 0.0
+    try:
+        times = _TCP_TIMES.unpack(connected.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_TIMES.size))
+    except (OSError, struct.error):
+        return 0.0
+    state, since_data, since_close = times
+    return float(since_data - since_close) / 1000 if state in (_TCP_CLOSE, _TCP_CLOSE_WAIT) else 0.0
+
+
+def peek(connected: socket.socket, size: int) -> bytes:
+    """Return up to *size* bytes that have arrived, and leave them to be read."""
+    with suppress(OSError), borrowed_socket(connected.fileno()) as borrowed:
+        return borrowed.recv(size, socket.MSG_PEEK | socket.MSG_DONTWAIT)
+    return b""
 
 
 def owner_of_socket(address: tuple[str, int], peer: tuple[str, int]) -> int | None:

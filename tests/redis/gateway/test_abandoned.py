@@ -249,15 +249,17 @@ def test_the_native_path_misses_neither_a_close_nor_a_copy(gateway, connect, mon
 
 
 @contextmanager
-def frozen(gateway):
-    """The gateway's loop stands still. Afterwards its cluster answers at once."""
+def frozen(gateway, then=None):
+    """The gateway's loop stands still. Afterwards its cluster answers at once, unless *then* is to be done instead."""
     has_stopped, goes_on = threading.Event(), threading.Event()
 
     def stand_still():
         has_stopped.set()
         goes_on.wait()
+        if then is not None:
+            return then()
         gateway.invoker.is_holding = False
-        gateway.invoker.release()
+        return gateway.invoker.release()
 
     gateway._loop.call_soon_threadsafe(stand_still)
     assert has_stopped.wait(scaled(20))
@@ -313,6 +315,38 @@ def test_a_write_counts_once_if_the_gateway_pauses_too(
         last = send_and_close("INCR n", 0)
     assert last.recv(8) == b"-TIMEOUT"
     assert connect().ask("INCRBY n 0") == ":1"
+
+
+@on_linux
+@needs_native
+def test_a_write_counts_once_if_the_gateway_pauses_just_after_a_slow_reply(gateway, connect, monkeypatch):
+    monkeypatch.setattr(client, "PLAIN_ANSWERS", 1)
+    monkeypatch.setattr(client, "STALLED_SECONDS", 0.3)
+    monkeypatch.setattr(express, "STALLED_SECONDS", 0.3)
+    resume(gateway)
+    first = connect()
+    eventually(lambda: first.ask("EXISTS n") and first.served.is_aboard, "the native path")
+    fast_path = gateway.call(lambda: gateway.server.express(first.served.session.user))
+    with frozen(gateway, then=lambda: fast_path._note(first.served, redis_array("EXISTS n"), b":0\r\n", 0.1)):
+        first.send("INCR n")
+        time.sleep(0.4)
+        first.close()
+    eventually(lambda: gateway.server.client_count == 0, "the close")
+    assert connect().ask("INCR n; INCRBY n 0") == "-TIMEOUT :1"
+
+
+@on_linux
+def test_a_write_counts_once_if_its_client_gives_up_soon_after_a_pause_of_the_gateway(gateway, connect, monkeypatch):
+    monkeypatch.setattr(client, "STALLED_SECONDS", 0.3)
+    first = connect()
+    with frozen(gateway, then=lambda: None):
+        first.send("INCR n")
+        time.sleep(0.4)
+    eventually(lambda: gateway.invoker._held, "the wait")
+    first.close()
+    eventually(lambda: first.served._has_ended, "the close")
+    resume(gateway)
+    assert connect().ask("INCR n; INCRBY n 0") == "-TIMEOUT :1"
 
 
 def test_writes_that_nobody_waited_for_all_count_after_a_pause_of_the_gateway(gateway, send_and_close, monkeypatch):

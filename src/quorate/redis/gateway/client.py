@@ -207,26 +207,27 @@ class Client(asyncio.Protocol):
         self._server.dismiss(self.session)
 
     def _note_end(self) -> None:
+        self.look_for_close()
         if self._connection.is_waiting and perf_counter() - self.session.asked_at > STALLED_SECONDS:
             self._note_giving_up()
 
     def look_for_close(self, answered: bytes = b"") -> None:
-        """Ask the kernel whether the client has given up while the gateway itself stood still.
+        """Ask the kernel whether the client has given up. *answered* are commands that the fast path has just answered.
 
-        The event loop would report that close too late: after the reply, or after the copy. A connection that has asked
-        something lately cannot have waited long, so a busy one costs no system call. *answered* are commands whose
-        replies the fast path has just written.
+        If the gateway itself has stood still, its own times say nothing about how long the client has waited, and the
+        event loop would report the close too late: after the reply, or after the copy.
         """
-        if perf_counter() - self.session.asked_at > STALLED_SECONDS and not self._transport.is_closing():
-            connected = self._transport.get_extra_info("socket")
-            if connected is not None and system.silence_before_close(connected.fileno()) > STALLED_SECONDS:
-                self._note_giving_up(answered)
+        connected = None if self._transport.is_closing() else self._transport.get_extra_info("socket")
+        if connected is not None and system.silence_before_close(connected) > STALLED_SECONDS:
+            is_encrypted = self._transport.get_extra_info("sslcontext") is not None
+            self._note_giving_up(answered, b"" if is_encrypted else system.peek(connected, BUFFERED_BYTES_MAX))
 
-    def _note_giving_up(self, answered: bytes = b"") -> None:
+    def _note_giving_up(self, answered: bytes = b"", unread: bytes = b"") -> None:
         """At the first sign of the connection's end, expect the client to resend what it has long waited for."""
         if not (self._has_given_up or self._has_ended):
             self._has_given_up = True
-            self._connection.remember_unanswered(answered)
+            self.leave_express()
+            self._connection.remember_unanswered(answered, unread)
 
     def push(self, output: bytes) -> None:
         """Send a message that the client subscribed to."""

@@ -288,17 +288,18 @@ class Connection:
         else:
             self._roster.journal.note(self.session, commands, answer)
 
-    def remember_unanswered(self, unread: bytes) -> None:
+    def remember_unanswered(self, answered: bytes, unread: bytes) -> None:
         """Have a copy refused of each write that may still be executed, since the client has given up waiting.
 
-        *unread* are earlier commands, whose replies came too late.
+        *answered* are earlier commands, whose replies came too late. *unread* is input that is still in the socket.
         """
         session = self.session
         if self._blocked is not None or not session.is_authenticated:
             return
         sent = as_transaction(self._transaction) if self._transaction else self._unanswered + b"".join(self._singly)
         watched = self._watched if self._transaction else session.watched
-        if commands := resendable(self._scanner.preview(unread + sent), session.database, watched, session.queue):
+        received = self._scanner.preview(answered + sent, unread)
+        if commands := resendable(received, session.database, watched, session.queue):
             self._roster.abandoned.remember(session, commands)
             self._roster.stop_express()
 

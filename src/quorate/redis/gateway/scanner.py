@@ -165,10 +165,11 @@ class Scanner:
         self._next = None
         self._restart()
 
-    def preview(self, before: bytes) -> Iterator[Command]:
-        """Yield the commands in *before*, and then the complete ones in the buffer, which stay there."""
+    def preview(self, before: bytes, after: bytes) -> Iterator[Command]:
+        """Yield the complete commands in *before*, the buffer and *after*. The buffer stays as it is."""
         clone = Scanner(self._special_names, self._limits)
-        clone.feed(before if self._refusal else before + self._buffer)  # a part of an oversized command is gone
+        # A part of an oversized command is gone.
+        clone.feed(before if self._refusal else before + self._buffer + after)
         while (command := clone.peek()) is not None:
             clone.consume()
             yield command
