@@ -186,7 +186,7 @@ def restore(
 def _review_clients(first: First, folder: Path, ui: UI) -> None:
     """List the keys that the restore admits. The endorsed digest fixes them, so one member cannot shut any out."""
     admitted = [row.grant for row in decode_rows(first.state.tables.access) if not row.revoked_at]
-    revoked = revocations_known_to(folder)
+    revoked = revocations_known_to(folder, ui.confirm)
     if names := ", ".join(one.name for one in admitted if one.public_key in revoked):
         ui.confirm(f"Restore it, although the keys of {names} were revoked since, and must be revoked again?")
     ui.tell(describe_admitted(admitted))

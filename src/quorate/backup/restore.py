@@ -167,6 +167,9 @@ class Restorer:
         self._lost_checks: list[str] = []
         self.on_lost_checks: Callable[[list[str]], None] = lambda lost: None
         """Called with the checks that stored records lose if the restore raises the state format. It may raise."""
+        self.confirm: Callable[[str], object] = lambda question: None
+        """Raises unless the user accepts the risk that the question names."""
+        self._revoked_later: set[bytes] = set()
 
     def checks_lost_in(self, new: ClusterConfiguration) -> list[str]:
         """After `state`, name the stored classes that lose a check by the state format of *new*."""
@@ -277,7 +280,8 @@ class Restorer:
     ) -> tuple[TablesSnapshot, str | None]:
         """The tables of the first checkpoint, and the name under which the client in *folder* was added, if it was."""
         client = load_client(folder, self._passphrase_of)[0].public_key
-        revoked = set().union(*map(revocations_known_to, {folder, self._anchor.folder or folder}))
+        folders = {folder, self._anchor.folder or folder}
+        revoked = self._revoked_later.union(*(revocations_known_to(one, self.confirm) for one in folders))
         # Clients take the features of the file's format for granted, so the state must not be older.
         tables = replace(state.tables, state_format=max(state.tables.state_format, configuration.state_format))
         tables, administrator = let_in(shut_out(tables, revoked, number), client)

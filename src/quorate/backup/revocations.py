@@ -5,7 +5,7 @@ A replica's folder knows them from its log. An administrator's folder has a list
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -14,14 +14,15 @@ from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.files import read_text
 from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.backup.copies import load_copy
-from quorate.backup.latest_members import whole_log
+from quorate.backup.latest_members import read_log
 from quorate.backup.replay import configuration_after
 from quorate.backup.tail import batches_above, of_kind
 from quorate.backup.witnesses import Log
 from quorate.core.context import Core
 from quorate.core.execution import execute_request
-from quorate.core.tables import decode_snapshot
-from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage
+from quorate.core.quorum import quorums_of
+from quorate.core.tables import TablesSnapshot, decode_snapshot
+from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage, StorageDamaged
 from quorate.folders.folder import CLIENT_FOLDER, identify, replica_folders
 from quorate.host.writing import replace_file
 from quorate.messages.access import Grant, decode_rows
@@ -33,13 +34,30 @@ REVOKED_FILE: Final = "revoked"
 """The file in an administrator's folder with one revoked public key in each line."""
 
 
-def revocations_known_to(folder: Path) -> set[bytes]:
-    """Return the revoked keys that a member's folder knows. A cluster's `client` also asks the replicas beside it."""
-    revoked = _listed(folder)
-    for replica in replica_folders(folder.parent) if folder.name == CLIENT_FOLDER else [folder]:
-        with suppress(BackupRefused, ConfigurationError, MalformedMessage):  # it is damaged, or no replica's
-            revoked.update(_logged(whole_log(load_copy(replica, identify(replica).public_key))))
+def revocations_known_to(folder: Path, confirm: Callable[[str], object]) -> set[bytes]:
+    """Return the revoked keys that a member's folder knows. A cluster's `client` also asks the replicas beside it.
+
+    *confirm* is asked if more than f of their logs cannot be read, as the others may lack a revocation.
+    """
+    revoked, replicas, unreadable = _listed(folder), [], []
+    for path in replica_folders(folder.parent) if folder.name == CLIENT_FOLDER else [folder]:
+        with suppress(ConfigurationError):  # it is no replica's
+            replicas.append(load_copy(path, identify(path).public_key))
+    for replica in replicas:
+        try:
+            revoked.update(_logged(read_log(replica)))
+        except FileNotFoundError:
+            continue  # a folder without a log knows nothing
+        except (BackupRefused, ConfigurationError, MalformedMessage, StorageDamaged, OSError):
+            unreadable.append(str(replica.path))
+    if unreadable and len(unreadable) > quorums_of(len(replicas)).faults:
+        confirm(f"Go on, although revoked keys may be let in again, as no log can be read in {', '.join(unreadable)}?")
     return revoked
+
+
+def revoked_in(tables: TablesSnapshot) -> Iterator[bytes]:
+    """Yield the keys that a checkpoint has as revoked."""
+    return (row.grant.public_key for row in decode_rows(tables.access) if row.revoked_at)
 
 
 def note_revocations(folder: Path, keys: Collection[bytes]) -> None:
@@ -72,7 +90,7 @@ def _logged(log: Log) -> Iterator[bytes]:
     """Yield the keys that a replica's checkpoints have as revoked, and those that its later batches revoke."""
     tables = {one.sequence_number: decode_snapshot(one.tables) for one in of_kind(CheckpointRecord, log.records)}
     for snapshot in tables.values():
-        yield from (row.grant.public_key for row in decode_rows(snapshot.access) if row.revoked_at)
+        yield from revoked_in(snapshot)
     # Only session 0 changes the access table, and it never reaches the service. So any service will do.
     configuration = configuration_after(log.stable, log.configuration)
     silent = ReplicaAuthenticator(0, KeyPair(bytes(SEED_BYTES)), configuration)

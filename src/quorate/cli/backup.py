@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
@@ -313,7 +313,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
 @click.option("--adopt", is_flag=True, help="Continue with the service's current code, even if results differ.")
 @click.option("--accept-loss", is_flag=True, help="Restore a backup that may lack acknowledged operations.")
-@click.option("--yes", is_flag=True, help="Accept lost checks of stored records, or a replay under other libraries.")
+@click.option("--yes", is_flag=True, help="Accept lost checks, unreadable revocations, or other libraries in a replay.")
 @_json
 @passphrase_option
 def restore(
@@ -364,26 +364,20 @@ def restore(
         )
     if file.is_dir() and (certified or skip or adopt):
         raise ConfigurationError("--certified, --skip and --adopt are for one backup: name its file")
-    ui, accept = Terminal(as_json, accept_loss, "--accept-loss"), partial(accept_lost_checks, ui=Terminal(as_json, yes))
+    losses, ui = Terminal(as_json, accept_loss, "--accept-loss"), Terminal(as_json, yes)
     if cluster is not None:
         others = *options, keys, before, live, certified, skip, adopt
-        _restore_own(file, directory, cluster, wanted, ui, accept, as_json, others)
+        _restore_own(file, directory, cluster, wanted, losses, ui, as_json, others)
     elif is_replicas_folder(directory):
         raise ConfigurationError(
             f"{directory} is a replica's folder: name the folder of a whole cluster, or give --cluster"
         )
     elif file.is_dir():
-        _restore_past(
-            file, directory, keys, wanted, may_replace, before, live, options, Terminal(as_json, yes), as_json
-        )
+        _restore_past(file, directory, keys, wanted, may_replace, before, live, options, ui, as_json)
     else:
         _restore_all(
-            file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), options, ui, accept, as_json
+            file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), options, losses, ui, as_json
         )
-
-
-_Accept = Callable[[Sequence[str]], None]
-"""Raises unless the user accepts these lost checks."""
 
 
 def _restore_all(
@@ -394,8 +388,8 @@ def _restore_all(
     may_replace: bool,
     choices: Choices,
     options: _NewFolderOptions,
+    losses: Terminal,
     ui: Terminal,
-    accept: _Accept,
     as_json: bool,
 ) -> None:
     exists, keys = _target(directory, keys, wanted, options)
@@ -403,10 +397,10 @@ def _restore_all(
         anchor = anchor_of(reader, keys, wanted)
         warn_of_libraries(reader, ui)
         if (loss := loss_in(reader, anchor)) is not None:
-            ui.confirm(f"Restore it, although {loss}?")
+            losses.confirm(f"Restore it, although {loss}?")
         tell = stack.enter_context(reading_bar("restoring", reader.size, not as_json))
         restorer = Restorer(reader, anchor, tell, ask_passphrase, choices)
-        restorer.on_lost_checks = accept
+        restorer.on_lost_checks, restorer.confirm = partial(accept_lost_checks, ui=ui), ui.confirm
         restorer.on_batch = lambda number: tell(reader.size, f"executing batch {number:,}")
         if exists:
             with retiring_former(directory):
@@ -494,15 +488,15 @@ def _restore_own(
     folder: Path,
     cluster: Path,
     wanted: str | None,
+    losses: Terminal,
     ui: Terminal,
-    accept: _Accept,
     as_json: bool,
     others: tuple[object, ...],
 ) -> None:
     if any(others):
         raise ConfigurationError(f"{cluster} says how it is restored: leave out the other options")
     with signals_as_ctrl_c():
-        replica, first = refounding.restore(file, folder, cluster, wanted, ui, accept)
+        replica, first = refounding.restore(file, folder, cluster, wanted, losses, partial(accept_lost_checks, ui=ui))
     begun = fingerprint(replica.configuration)
     if as_json:
         more = {"backup": summary_as_object(file, first.summary), **differences_as_json(first.different)}

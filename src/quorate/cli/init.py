@@ -82,6 +82,7 @@ from quorate.text.address import PORT_MAX, Address
 @click.option("--encrypt-keys", is_flag=True, help="Encrypt all private keys. Prompts for a passphrase.")
 @passphrase_option
 @click.option("--renew", is_flag=True, help="Erase all data of the stopped cluster in DIRECTORY.")
+@click.option("--yes", is_flag=True, help="With --renew: go on even if revocations are unreadable.")
 @click.option("--renew-certificates", is_flag=True, help="Renew the TLS certificates of the cluster in DIRECTORY.")
 @click.option(
     "--client",
@@ -104,6 +105,7 @@ def init(
     tls: bool,
     encrypt_keys: bool,
     renew: bool,
+    yes: bool,
     renew_certificates: bool,
     clients: tuple[Path, ...],
 ) -> None:
@@ -124,11 +126,12 @@ def init(
     Example:  quorate init shop --replicas 4 --host 10.0.0.1 --host 10.0.0.2 --host 10.0.0.3 --host 10.0.0.4
               quorate init shop --renew
 
-    Exit codes: 0 done; 2 the options are wrong, DIRECTORY exists, or the folder to renew is in use or holds no cluster.
+    Exit codes: 0 done; 1 it was not confirmed; 2 the options are wrong, DIRECTORY exists, or the folder to renew is in
+    use or holds no cluster.
     """
     if renew:
-        _refuse_options(context, "--renew", "the incarnation")
-        renew_cluster(directory, Terminal())
+        _refuse_options(context, "--renew", "the incarnation", "yes")
+        renew_cluster(directory, Terminal(is_confirmed=yes))
         return
     if renew_certificates:
         _refuse_options(context, "--renew-certificates", "the certificates", "clients")

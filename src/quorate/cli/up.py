@@ -22,6 +22,7 @@ from quorate.admin.renewal import start_new_history
 from quorate.admin.standing import describe_group
 from quorate.admin.start_plan import plan_start
 from quorate.admin.supervisor import Emit, Supervisor
+from quorate.admin.ui import UI
 from quorate.admin.versions import refuse_mistakes
 from quorate.auth.files import is_empty
 from quorate.backup.classes import has_versions
@@ -113,7 +114,7 @@ class Wanted(NamedTuple):
     help=f"The durability of a new cluster.  [default: {DEFAULT_DURABILITY}; with --lab: memory]",
 )
 @click.option("--reload", is_flag=True, help="Upgrade the replicated classes whenever one of their files is saved.")
-@click.option("--yes", is_flag=True, help="At the start, adopt changed classes even if data may be lost or misread.")
+@click.option("--yes", is_flag=True, help="Start even if changed classes may lose data, or revocations are unreadable.")
 @click.option("--tls", is_flag=True, help="Use TLS between all processes of a new cluster.")
 @passphrase_option
 @click.option(
@@ -194,7 +195,7 @@ def up(
         local = probe_replicas(cluster, here, listener)
         plan_start(cluster.configuration, local).require_quorum()
         listener = listener and _guard(listener, cluster.client(), allow_plaintext)
-        cluster = _prepare(cluster, here, fresh, emit)
+        cluster = _prepare(cluster, here, fresh, emit, ui)
         addresses = [] if no_metrics or lab else _metrics_addresses(first, cluster.configuration, listener)
         make_supervisor = partial(Supervisor, cluster, local, emit, ui, listener, log_level, lab, addresses, reload)
         sys.exit(uvloop.run(_run(make_supervisor)))
@@ -349,23 +350,23 @@ def _need_stopped(cluster: ClusterFolder, here: dict[int, Path]) -> None:
             )
 
 
-def _prepare(cluster: ClusterFolder, here: dict[int, Path], fresh: bool, emit: Emit) -> ClusterFolder:
+def _prepare(cluster: ClusterFolder, here: dict[int, Path], fresh: bool, emit: Emit, ui: UI) -> ClusterFolder:
     """Return the cluster ready to start, reset to empty if *fresh* is set or its state cannot be resumed."""
     why = "--fresh asks for it" if fresh else _why_empty(cluster, here)
     if why is None:
         write_down(cluster.client(), cluster.configuration)
         return cluster
-    return _start_empty(cluster, here, why, emit)
+    return _start_empty(cluster, here, why, emit, ui)
 
 
-def _start_empty(cluster: ClusterFolder, here: dict[int, Path], why: str, emit: Emit) -> ClusterFolder:
+def _start_empty(cluster: ClusterFolder, here: dict[int, Path], why: str, emit: Emit, ui: UI) -> ClusterFolder:
     if elsewhere := [folder.name for folder in cluster.replicas() if folder not in here.values()]:
         raise ConfigurationError(
             f"{cluster.path} has to start empty ({why}), and that needs the folders of all replicas: "
             f"stop {', '.join(elsewhere)} and move their folders here, or choose another --dir"
         )
     emit("notice", f"starting {cluster.path} empty: {why}")
-    cluster = start_new_history(cluster, Terminal())
+    cluster = start_new_history(cluster, ui)
     emit("notice", describe_admitted(cluster.configuration.grants()))
     return cluster
 

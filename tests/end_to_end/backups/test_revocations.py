@@ -45,7 +45,8 @@ def test_a_restore_keeps_what_the_logs_know(start):
     assert "last administrator" in done("client", "revoke", "shop", "client", code=1)
     cluster.end(signal.SIGTERM)
     Path("shop/client", REVOKED_FILE).unlink()  # as if another administrator had revoked them
-    assert revocations_known_to(Path("shop/client")) == {load_client(name)[0].public_key for name in ("early", "late")}
+    known = revocations_known_to(Path("shop/client"), pytest.fail)
+    assert known == {load_client(name)[0].public_key for name in ("early", "late")}
 
     assert admitted_by("old.backup", "new", "--keys", "shop") == ["client", "client-2"]
     assert "These keys may use it: client (" in done("restore", "old.backup", "shop", "--replace")
@@ -54,6 +55,42 @@ def test_a_restore_keeps_what_the_logs_know(start):
     assert "is not the key of a client" in done("invoke", "late", "--", "SET", "balance", 0, code=2)
     rows = json.loads(done("client", "list", "shop", "--json"))
     assert sorted(row["name"] for row in rows if row["revoked_at"]) == ["early", "late"]
+
+
+def test_logs_that_may_hide_a_revocation_need_a_yes(start):
+    init()
+    cluster = start()
+    done("backup", "shop", "old.backup")
+    done("client", "revoke", "shop", "application")
+    cluster.end(signal.SIGTERM)
+    Path("shop/client", REVOKED_FILE).unlink()
+    for log in Path("shop/replica-0/storage").rglob("*.log"):
+        with log.open("r+b") as file:
+            file.write(b"damaged" * 1000)
+    incarnation = load_configuration(Path("shop/client")).incarnation
+
+    for line in ("restore old.backup shop --replace", "init shop --renew", "up shop --fresh --no-gateway"):
+        refusal = done(*line.split(), code=1)
+        assert "revoked keys may be let in again" in refusal
+        assert f"{line} --yes" in refusal
+        assert load_configuration(Path("shop/client")).incarnation == incarnation
+    assert admitted_by("old.backup", "new", "--keys", "shop", "--yes") == ["application", "client", "client-2"]
+    assert "application (" in done("init", "shop", "--renew", "--yes")
+
+
+def test_a_restore_to_the_past_keeps_what_later_increments_know(start):
+    init()
+    start()
+    done("backup", "shop", "backups", "--incremental")
+    (full,) = Path("backups").glob("*.backup")
+    moment = json.loads(done("verify", full, "--keys", "shop", "--json"))["sequence_number"]
+    done("client", "add", "shop", "second", "--out", "second", "--admin")
+    done("client", "revoke", "second", "application")
+    done("backup", "shop", "backups", "--incremental")
+    shutil.copytree("shop/application", "keys")
+
+    past = "backups", "new", "--keys", "keys", "--before", moment + 1, "--live", "--port-base", free_ports(1)[0]
+    assert admitted_by(*past) == ["client", "client-2"]
 
 
 def test_an_empty_start_keeps_revocations_also_for_a_later_restore(start):

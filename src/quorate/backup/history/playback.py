@@ -6,7 +6,7 @@ The hash chain proves the calls. Their results count only once the replay has re
 from __future__ import annotations
 
 import gc
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
 
@@ -19,6 +19,7 @@ from quorate.backup.history.parts import Part, open_part, read_part
 from quorate.backup.history.positions import time_of
 from quorate.backup.replay import Executor, State, configuration_after
 from quorate.backup.restore import Choices, Restorer, load_backup
+from quorate.backup.revocations import revoked_in
 from quorate.backup.verification import Summary, open_as
 from quorate.config import Settings
 from quorate.core.guard import Skipping
@@ -155,8 +156,7 @@ class PastRestorer(Restorer):
         """The number and time of the last batch that is restored."""
         self.other_libraries = other_libraries(archive, *span[-2:]) if last < span[-1].end.number else ""
         """Why the restored state is unproven, if it is. The end of a file never is."""
-        self.confirm: Callable[[str], object] = lambda question: None
-        """Raises unless the user accepts an unproven state."""
+        self._revoked_later = {key for one in archive.spans for key in revoked_in(archive.header_of(one[-1]).tables)}
 
     def filling(self, near: Path) -> AbstractContextManager[stored.Filling | None]:
         """Verify the batches first. That takes a replay of its own, which runs on to a certified state."""
