@@ -26,6 +26,7 @@ _FIRST_SECONDS: Final = 10.0
 STEADY_SECONDS: Final = 1.5
 """How long the cluster must stay healthy by default, to catch a replica that exits soon after starting."""
 _POLL_SECONDS: Final = 0.25
+_PROGRESS_SECONDS: Final = 10.0
 
 
 class RestartAborted(Exception):
@@ -131,7 +132,8 @@ class RollingRestart:
         steady: float = STEADY_SECONDS,
     ) -> Health:
         """Poll until `judge(status, time_asked)` has reported no problem for *steady* seconds."""
-        end = time.monotonic() + seconds
+        told_at = time.monotonic()
+        end = told_at + seconds
         calm_since: float | None = None
         while True:
             asked = time.monotonic()
@@ -143,6 +145,9 @@ class RollingRestart:
                 calm_since = None
                 if time.monotonic() >= end:
                     raise RestartAborted(reason)
+                if asked - told_at >= _PROGRESS_SECONDS:
+                    told_at = asked
+                    self._tell(f"waiting up to {end - asked:.0f} more seconds: {reason}")
             elif calm_since is None:
                 calm_since = time.monotonic()
             elif asked - calm_since >= steady:
