@@ -88,7 +88,7 @@ PARTS: Final = {
             "Large keys",
             "A small write to a Redis key with many elements.",
             [large_keys.large_keys],
-            [ranges.sorted_map, indexes.indexes],
+            [ranges.sorted_map, indexes.inserts, indexes.build],
         ),
     )
 }
