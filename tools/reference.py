@@ -22,12 +22,20 @@ from quorate.exit_codes import ExitCode
 FOLDER: Final = Path(__file__).resolve().parents[1] / "docs" / "reference"
 SHARED_BY: Final = 3
 """An option that this many commands have alike is described once."""
-_PUBLIC: Final = re.compile(r"^Exit codes|--json|JSON|\{\w+\}|[A-Z]+_[A-Z]+")
-"""Finds the paragraphs of a help text that programs rely on: exit codes, JSON, placeholders and variables."""
+OPTIONS_BY_NAME: Final = ("Test the protocol", "Learn the protocol")
+"""The groups of commands that no cluster needs. They have guides of their own, and `--help` explains their options."""
+_PUBLIC: Final = re.compile(r"--json|JSON|\{\w+\}|[A-Z]+_[A-Z]+")
+"""Finds the paragraphs of a help text that programs rely on: JSON, placeholders and variables."""
+
+_USUAL_EXIT_CODE: Final = re.compile(
+    r"0 (done|listed|shown|written|removed)|1 it was refused, or (the request )?timed out|2 ((?! is ).)* is wrong"
+)
+"""Matches what the table of exit codes says already."""
 
 _COMMANDS: Final = """# Commands
 
-Every command, with its arguments, examples, exit codes and options. `quorate COMMAND --help` adds a longer explanation.
+Every command, with its arguments, examples, options, and the exit codes that mean more than this table says.
+`quorate COMMAND --help` adds a longer explanation, and explains the options of the lab's commands.
 
 | exit code | |
 |---|---|
@@ -64,7 +72,8 @@ def commands() -> str:
         title: [found for name in names for found in _tree(cli.get_command(root, name), f"quorate {name}")]
         for title, names in GROUPS.items()
     }
-    uses = Counter(option for contexts in groups.values() for context in contexts for option in _options(context))
+    explained = [context for title in groups if title not in OPTIONS_BY_NAME for context in groups[title]]
+    uses = Counter(option for context in explained for option in _options(context))
     shared: dict[str, str] = {}
     for (flag, text), count in uses.most_common():
         if count >= SHARED_BY:
@@ -73,7 +82,9 @@ def commands() -> str:
     page += [_SHARED, "".join(_item(flag, shared[flag]) for flag in sorted(shared))]
     for title, contexts in groups.items():
         page.append(f"## {title}\n")
-        page += [block for context in contexts for block in _entry(context, shared)]
+        for context in contexts:
+            page += _entry(context)
+            page += _explained_options(context, shared) if context in explained else _named_options(context)
     return "\n".join(page)
 
 
@@ -107,8 +118,8 @@ def _escape(found: re.Match[str]) -> str:
     return found[1] or (f"\\{found[2]}" if found[2] else "&lt;")
 
 
-def _entry(context: click.Context, shared: dict[str, str]) -> Iterator[str]:
-    """The blocks that describe a command. Of a shared option they have only the name."""
+def _entry(context: click.Context) -> Iterator[str]:
+    """The blocks that describe a command, without its options."""
     command, name = context.command, context.info_name
     yield f"### {name}\n"
     arguments = [piece for piece in command.collect_usage_pieces(context) if piece != "[OPTIONS]"]
@@ -120,11 +131,28 @@ def _entry(context: click.Context, shared: dict[str, str]) -> Iterator[str]:
             if not isinstance(command, click.Group):  # its commands have their own examples
                 lines = re.sub(r"^(\x08\n)?(Examples?: +)?", "", paragraph).splitlines()
                 yield "".join(f"    {line.strip()}\n" for line in lines)
+        elif paragraph.startswith("Exit codes: "):
+            codes = " ".join(paragraph.split()).removeprefix("Exit codes: ").removesuffix(".").split("; ")
+            if own := [code for code in codes if not _USUAL_EXIT_CODE.fullmatch(code)]:
+                yield _escaped(f"Exit codes: {'; '.join(own)}.\n")
         elif index == 0 or _PUBLIC.search(paragraph):
             yield _escaped(" ".join(paragraph.split())) + "\n"
+
+
+def _name(flag: str) -> str:
+    return f"`{flag.split()[0].rstrip(',')}`"
+
+
+def _named_options(context: click.Context) -> Iterator[str]:
+    if names := [_name(flag) for flag, _ in _options(context)]:
+        yield f"Options: {', '.join(names)}\n"
+
+
+def _explained_options(context: click.Context, shared: dict[str, str]) -> Iterator[str]:
+    """The list of a command's options. Of a shared option it has only the name."""
     options = _options(context)
     lines = [_item(flag, text) for flag, text in options if shared.get(flag) != text]
-    if others := [f"`{flag.split()[0].rstrip(',')}`" for flag, text in options if shared.get(flag) == text]:
+    if others := [_name(flag) for flag, text in options if shared.get(flag) == text]:
         lines.append(f"- Also {', '.join(others)}\n")
     if lines:
         yield "".join(lines)
