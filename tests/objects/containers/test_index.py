@@ -260,6 +260,17 @@ def test_another_default_of_a_subclass_builds_the_index_anew(bank_of):
         assert bank["a"].page("by_size", [default], {}, None) == ([1], None)
 
 
+@pytest.mark.parametrize("annotation", ["object", "Colour | None"])
+def test_another_value_of_an_enum_builds_the_index_anew(bank_of, annotation):
+    def version(red):
+        return head(red).replace("colour: Colour", f"colour: {annotation}")
+
+    bank = bank_of("by_colour = quorate.Index(m, 'colour')", version(1))
+    bank["a"].change(put((1, 1)), False)
+    bank.switch("by_colour = quorate.Index(m, 'colour')", version(7))
+    assert bank["a"].page("by_colour", [7], {}, None) == ([1], None)
+
+
 def test_an_entry_that_cannot_be_read_stops_only_the_build(bank_of, small_steps):
     bank = bank_of("pass", head())
     bank["a"].change(put(*((key, key) for key in range(20))), False)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum
+from operator import attrgetter
 from types import NoneType
 from typing import Any
 from zlib import crc32
@@ -14,7 +15,7 @@ from quorate.objects.containers.base import IndexDefinition
 from quorate.objects.containers.index_trees import comparable
 from quorate.objects.values import codec
 from quorate.objects.values.display import alternatives
-from quorate.objects.values.hints import ANY, Record, Type, classes_of
+from quorate.objects.values.hints import ANY, Record, Scalar, Type, classes_of
 from quorate.objects.values.order import SORTABLE, SORTABLE_TEXT
 from quorate.objects.values.records import fields_of, is_constant, is_typed_dict
 
@@ -45,7 +46,8 @@ def _traits(index: Index[Any, Any], record: Type, field: str, classes: Sequence[
     if field not in record.fields:
         raise TypeError(f"{index.title} names `{field}`, but {record.name} has only {', '.join(record.fields)}")
     yield record.fields[field].name
-    for cls in classes_of([record.fields[field]]):
+    unnamed = [cls for cls in classes if issubclass(cls, Enum)] if _admits_any(record.fields[field]) else []
+    for cls in (*classes_of([record.fields[field]]), *sorted(unnamed, key=attrgetter("__name__"))):
         if issubclass(cls, Enum):
             yield [(name, comparable(member)) for name, member in cls.__members__.items()]
         elif not issubclass(cls, (*SORTABLE, NoneType)):
@@ -53,6 +55,10 @@ def _traits(index: Index[Any, Any], record: Type, field: str, classes: Sequence[
     yield (default := _default_of(record.cls, field))  # a record that was stored without the field has this value
     others = {cls.__name__: _default_of(cls, field) for cls in classes if record.cls in cls.__mro__}
     yield sorted((name, own) for name, own in others.items() if own != default)
+
+
+def _admits_any(declared: Type) -> bool:
+    return any(map(_admits_any, declared.parts)) if declared.parts else not isinstance(declared, Scalar)
 
 
 def _default_of(cls: type, field: str) -> Any:
