@@ -236,7 +236,7 @@ def test_an_invalid_argument_has_each_place_and_cause(replica):
     }
     assert "less_than_equal, le: 4096 - at `file.sizeBytes`" in error["message"]
     error = call(replica, "echo", file={"size_bytes": 1, "tags": ["a", 2]})
-    assert [(one["place"], one["type"]) for one in error["errors"]] == [("file.tags[1]", "string_type")]
+    assert [(one["place"], one["type"]) for one in error["errors"]] == [("file.tags[1]", "invalid")]
 
 
 def test_an_exception_carries_its_public_attributes(replica):

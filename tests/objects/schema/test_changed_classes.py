@@ -275,7 +275,7 @@ def test_the_error_of_a_pydantic_model_arrives_as_it_was_raised(quorate_cluster)
     ]
     assert errors[0] == errors[1][::-1]  # replicas order them by their places
     unordered = raised(shop, name="tea", count=1, sizes=set("cab")).errors()
-    assert [(one["loc"], one["type"]) for one in unordered] == [(("sizes", "*"), "int_parsing")]
+    assert [(one["loc"], one["type"]) for one in unordered] == [(("sizes", "*"), "invalid")]
 
 
 STATE = "from enum import auto\nclass State(Enum):\n{}    OPEN = auto()\n    PAID = auto()\n"

@@ -6,6 +6,9 @@ import re
 import subprocess
 import sys
 import tomllib
+from collections import deque
+from decimal import Decimal
+from fractions import Fraction
 from pathlib import Path
 from typing import Annotated
 from uuid import UUID
@@ -81,25 +84,56 @@ def test_a_refusal_holds_its_type_place_and_limits_and_what_a_validator_raised()
         ("order.code", "unknown_code", {"code": "xx"}),
         ("order.even", "assertion_error", {"error": "it is even"}),
         ("order.ids.a", "greater_than", {"gt": 0}),
-        ("order.ids.a", "uuid_type", {}),
+        ("order.ids.a", "invalid", {}),
     ]
     assert errors[0]["message"] == "there is no xx"
-    with pytest.raises(pydantic.ValidationError, match="errors for value") as raised:
+    with pytest.raises(pydantic.ValidationError, match="error for value") as raised:
         replica.open(Shop, "a").parse(["x"])
-    assert [(one["loc"], one["type"]) for one in raised.value.errors()] == [
-        (("*",), "int_parsing"),
-        (("*",), "uuid_parsing"),
-    ]
+    assert [(one["loc"], one["type"]) for one in raised.value.errors()] == [(("*",), "invalid")]
+
+
+class Route(pydantic.BaseModel):
+    start: wrong_arguments.Point | None = pydantic.Field(None, alias="from")
+    stops: deque[pydantic.PositiveInt] = deque()
+    share: Fraction = Fraction(1)
+    price: Decimal = pydantic.Field(Decimal(1), multiple_of=Decimal("0.1"))
+
+
+@quorate.replicated
+class Planner:
+    def plan(self, route: Route) -> None:
+        pass
+
+    def parse(self, route: dict) -> None:
+        Route.model_validate(route)
+
+
+@pytest.mark.parametrize(
+    ("method", "route", "place", "kind"),
+    [
+        ("plan", {"from": "1,2"}, "route.from", "invalid"),
+        ("plan", {"from": [0]}, "route.from", "invalid"),
+        ("parse", {"from": [0]}, "Route.from", "invalid"),
+        ("plan", {"stops": 5}, "route.stops", "invalid"),
+        ("plan", {"share": "1/0"}, "route", "invalid"),
+        ("plan", {"price": [1, 2, 3]}, "route", "invalid"),
+        ("plan", {"price": "1e30"}, "route", "invalid"),
+        ("plan", {"price": "1.05"}, "route.price", "multiple_of"),
+    ],
+)
+def test_a_refusal_names_no_place_on_which_releases_disagree(method, route, place, kind):
+    errors = call_json(Replica(Planner), Planner, method, route=route)["errors"]
+    assert [(one["place"], one["type"]) for one in errors] == [(place, kind)]
 
 
 @pytest.mark.full
 @pytest.mark.slow
-def test_two_releases_give_equal_replies_wherever_their_own_verdicts_are_equal():
+def test_two_releases_give_equal_replies_to_all_that_both_refuse():
     """In the run with the lowest versions, the other Python has the newest pydantic."""
     python = os.environ.get("OTHER_PYTHONS", sys.executable).split()[0]
     command = python, "-m", wrong_arguments.__name__
     other = json.loads(subprocess.run(command, cwd=TESTS, capture_output=True, check=True).stdout)
     own = wrong_arguments.outcomes()
-    comparable = [case for case in own if own[case][0] == other[case][0]]
-    assert sum(own[case][1] for case in comparable) > 3000
-    assert [(case, own[case][2], other[case][2]) for case in comparable if own[case] != other[case]] == []
+    refused = [case for case in own if own[case][0] and other[case][0]]
+    assert len(refused) > 3000
+    assert [(case, own[case][1], other[case][1]) for case in refused if own[case] != other[case]] == []

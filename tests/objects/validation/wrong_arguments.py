@@ -3,12 +3,13 @@
 import datetime as dt
 import json
 import warnings
+from collections import Counter, OrderedDict, defaultdict, deque
 from dataclasses import dataclass
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
 from ipaddress import IPv4Address
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, NamedTuple
 from uuid import UUID
 
 import pydantic as p
@@ -30,6 +31,11 @@ class Limits(TypedDict):
 @dataclass
 class Line:
     a: p.PositiveInt
+
+
+class Point(NamedTuple):
+    a: p.PositiveInt
+    b: str
 
 
 class Cat(p.BaseModel):
@@ -57,28 +63,22 @@ HINTS = [
     *(p.conlist(int, min_length=2, max_length=2), p.conset(int, max_length=1), tuple[int, str], dict[int, UUID]),
     *(p.PositiveInt | UUID, Decimal | p.HttpUrl | None, list[p.PositiveInt] | Limits, Fraction | dt.date),
     *(Limits, Line, Dog, Cat | Dog, Annotated[Cat | Dog, p.Field(discriminator="kind")], dict[str, Dog]),
+    *(Point, list[Point] | int, p.Json[Point], p.RootModel[Point], Counter[str], OrderedDict[str, p.PositiveInt]),
+    *(Annotated[deque[int], p.Field(max_length=1)], defaultdict[str, int], Annotated[Fraction, p.Field(gt=0)]),
+    p.condecimal(multiple_of=Decimal("0.1")),
 ]
 VALUES: list[Any] = [
     *(None, True, 0, -1, 2, 12, 10**20, 0.3, -2.25, 1e30, "", " ", "a", "abcd", "é", "1234", "-1", "1.5", "1e3", "1/0"),
     *("nan", "2001-01-01", "2001-13-01", "2001-01-01T25:00", "2001-01-01T00:00:00Z", "12:61", "P1X", "PT1S", "::1"),
     *("1.2.3.400", "1.2.3.4/8", "http://", "http://a:x", "ftp://a/", "123e4567-e89b-12d3-a456-42661417400g"),
     *("123e4567-e89b-12d3-a456-426614174000", "aGk", "/w==", "[1, ", '["x"]', "5 parsecs", [], [0], ["x", None]),
-    *("0x", "1_", "--1", "2001-02-30", "1:2:3:4", "a@b", "{}", [None], [{}], {"a": None}),
+    *(-(2**63), "0x", "1_", "--1", "2001-02-30", "1:2:3:4", "a@b", "{}", [None], [{}], {"a": None}),
     *([1, 2, 3], [[1]], {}, {"a": 0}, {"a": "x"}, {"kind": "cow"}, {"kind": "dog", "a": 0}, {"1": {"kind": "x"}}),
 ]
 
 
-def _pydantics_verdict(model, text):
-    try:
-        return repr(model.model_validate_json(text))
-    except p.ValidationError as error:
-        return sorted({one["type"] for one in error.errors()})
-    except (ArithmeticError, TypeError) as error:
-        return type(error).__name__
-
-
 def outcomes():
-    """For each type and value: pydantic's own verdict, whether the call is refused, and the bytes of the reply."""
+    """For each type and value: whether the call is refused, and the bytes of the reply."""
     found = {}
     for number, hint in enumerate(HINTS):
         model = p.create_model("Outer", part=(hint, ...))
@@ -92,8 +92,7 @@ def outcomes():
         for text in (json.dumps({"part": value}) for value in VALUES):
             with warnings.catch_warnings(action="ignore"):  # pytest would raise them, unlike the other process
                 reply = replica.ask(encode_call("Desk", "a", "take.json", {"value": parse_word(text)}), False)
-                verdict = _pydantics_verdict(model, text)
-            found[f"{number} {text}"] = [verdict, not isinstance(decode_answer(reply), Returned), repr(reply)]
+            found[f"{number} {text}"] = [not isinstance(decode_answer(reply), Returned), repr(reply)]
     return found
 
 

@@ -30,6 +30,7 @@ from quorate.objects.values.instances import layout_of
 from quorate.objects.values.records import field_aliases
 from quorate.objects.values.renamed_fields import LostFields
 from quorate.objects.values.scopes import MarkingScope, Renamed, Scope
+from quorate.objects.values.validation_errors import is_opaque
 
 _ClassInfos = Mapping[str, ClassInfo]
 _Use = Callable[[str], _ClassInfos]
@@ -151,11 +152,14 @@ class ClassRegistry:
         return self.has_agreed_values and not all(hasattr(cls, LOCAL_VALUES) for cls in own)
 
     @cached_property
-    def field_names(self) -> frozenset[str]:
-        """The names and aliases of the fields of all records."""
-        classes = {cls for stored in self.classes.values() for cls in stored.info.classes}
-        aliases = map(field_aliases, filter(is_pydantic_class, classes))
-        return frozenset().union(*map(field_hints, classes), *aliases)
+    def field_names(self) -> dict[str, bool]:
+        """The names and aliases of the fields of all records, each with whether any such field `is_opaque`."""
+        found: dict[str, bool] = {}
+        for cls in {cls for stored in self.classes.values() for cls in stored.info.classes}:
+            hints, aliases = field_hints(cls), field_aliases(cls) if is_pydantic_class(cls) else {}
+            for spelling, name in (*zip(hints, hints, strict=True), *aliases.items()):
+                found[spelling] = found.get(spelling) or is_opaque(hints.get(name or ""))
+        return found
 
     @cached_property
     def read_again(self) -> frozenset[type]:

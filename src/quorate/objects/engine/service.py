@@ -300,8 +300,8 @@ class ObjectsService(TableService):
         frames = portable_frames(error, versions.sources(version) if versions and version else {})
         return encode_plain(RaisedWithFrames(index, written, frames))
 
-    def _field_names(self) -> Container[str]:
-        return () if self.active.registry is None else self.active.registry.field_names
+    def _field_names(self) -> Mapping[str, bool]:
+        return {} if self.active.registry is None else self.active.registry.field_names
 
     def next_deadline(self) -> int | None:
         """When the next tick is due."""

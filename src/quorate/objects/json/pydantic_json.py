@@ -12,7 +12,7 @@ from contextlib import suppress
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
-from functools import cache
+from functools import cache, partial
 from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
@@ -20,6 +20,7 @@ import msgspec
 from quorate import features
 from quorate.objects.call_context import has_feature
 from quorate.objects.json.from_json import PLACE, Reader, constructor_parameters, has_tag, members_of, required_fields
+from quorate.objects.json.query import without_none
 from quorate.objects.validation.validators import DECLARED_AS, Schema, Validator, nodes_of
 from quorate.objects.values.annotations import (
     declares_check,
@@ -43,7 +44,7 @@ from quorate.objects.values.hints import (
 )
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.records import is_root_model
-from quorate.objects.values.validation_errors import note_input
+from quorate.objects.values.validation_errors import validate
 
 _Validator = TypeVar("_Validator")
 _Make = Callable[[Any, str], Validator]
@@ -149,15 +150,19 @@ class _Respeller(Reader):
             given, by_name = self.convert(declared, value, path), self._by_name
         finally:
             self._validator, self._by_name = outer
+        if core is None or validator is None:
+            return given
+        if _is_json(given):
+            run = partial(core.validate_json, json.dumps(given), by_name=by_name)
+        else:
+            by_name = by_name or _revalidates(validator) or None
+            run = partial(core.validate_python, given, strict=False, by_name=by_name)
+        if has_feature(features.PLAIN_RECORDS):
+            run = partial(validate, run, given, validator.hint, validator.title)
         try:
-            if core is None:
-                return given
-            if _is_json(given):
-                return core.validate_json(json.dumps(given), by_name=by_name)
-            return core.validate_python(given, strict=False, by_name=by_name or _revalidates(validator) or None)
+            return run()
         except Exception as error:
             vars(error)[PLACE] = path, None
-            note_input(error, given)
             raise
 
     def _field(self, record: Record, name: str, value: Any, path: str) -> Any:
@@ -168,6 +173,8 @@ class _Respeller(Reader):
             return self.validate(_of_record(self._make, declared), declared, value, path)
         if self._validator is None:
             return super()._dispatch(declared, value, path)
+        if type(value) is int and abs(value) >> 53 and _is_float(declared) and has_feature(features.PLAIN_RECORDS):
+            return float(Decimal(value))  # pydantic 2.11 would refuse it
         match declared:
             case Either() | Constrained():
                 return self._alternative(alternatives(declared), value, path)
@@ -299,6 +306,10 @@ def _has_own_spelling(cls: type, value: Any) -> bool:
         return type(value) is Decimal or (type(value) is str and (len(value) >= len(str(2**53)) or "x" in value))
     is_users = layout_of(cls) is not None and not is_pydantic_type(cls)
     return is_users or cls is bytearray or (cls is bytes and type(value) is dict)
+
+
+def _is_float(declared: Type) -> bool:
+    return [one.hint for one in without_none(declared)] == [float]
 
 
 def _is_unknown(record: Record) -> bool:

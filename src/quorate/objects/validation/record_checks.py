@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from importlib import import_module
 from types import SimpleNamespace
 from typing import Any, Final, get_args, get_origin, get_type_hints
@@ -43,9 +43,9 @@ from quorate.objects.values.records import (
     is_root_model,
     post_init_of,
 )
-from quorate.objects.values.validation_errors import note_input
+from quorate.objects.values.validation_errors import validate
 
-_REFUSALS: Final = (ValueError, TypeError, AttributeError)
+_REFUSALS: Final = (ValueError, TypeError, AttributeError, ArithmeticError)
 _CONTENTS: Final = "[...]"
 """The name under which the items of a subclass of `list` and its like count as a field."""
 
@@ -74,7 +74,7 @@ class Constraint:
         """A quick test that runs no code of the user's. If it fails, `enforce` decides."""
         try:
             return self.is_pure and ((made := self._validate(value)) is value or self._may_convert or made == value)
-        except (ValueError, TypeError, ArithmeticError):
+        except _REFUSALS:
             return False
 
     def enforce(
@@ -86,16 +86,16 @@ class Constraint:
             return
         validator = self.validator
         try:
-            if not (are_equal(self._validate(copy(value)), value) or may_convert or self._may_convert):
+            made = validate(partial(self._validate, copy(value)), value, validator.hint, validator.title)
+            if not (are_equal(made, value) or may_convert or self._may_convert):
                 raise TypeError(
                     f"pydantic would convert this `{type(value).__name__}` for {validator.title}: give it the "
                     "converted value"
                 )
-        except _REFUSALS as error:
+        except _REFUSALS:
             with suppress(*_REFUSALS):
                 if are_equal(self._validate(validator.dump(copy(value), exclude_unset=True)), value):
                     return
-            note_input(error, value)
             raise
 
 
@@ -172,7 +172,6 @@ class RecordCheck:
             refusal = fails_on_its_own(self.layout) if isinstance(error, AttributeError) else error
             way_out = 'remove `revalidate_instances="always"`' if self.repeats_when_stored else "use `SkipValidation`"
             refusal.add_note(f"replicas check a {self.layout.name} again: let it accept what it has made, or {way_out}")
-            note_input(refusal, self.values_of(record))
             raise refusal from None
 
     def _compare(self, made: Any, record: Any) -> None:
@@ -193,9 +192,13 @@ class RecordCheck:
             if (post_init := post_init_of(cls)) is not None:
                 post_init(record)
             return record
-        validate = self._validator.core.validate_python
+        core = self._validator.core
+
+        def run(given: Any, **options: Any) -> Any:
+            return validate(partial(core.validate_python, given, **options), self.values_of(record), cls, cls.__name__)
+
         if is_root_model(cls) or not (dumped is ... or isinstance(dumped, dict)):
-            return validate(record.root if dumped is ... else dumped, by_name=True)
+            return run(record.root if dumped is ... else dumped, by_name=True)
         aliases = input_names(cls) if is_pydantic_class(cls) else {}
         given, are_set = dict(getattr(record, EXTRA, None) or {}), getattr(record, FIELDS_SET, ())
         for name, make in self.layout.defaults.items():
@@ -206,8 +209,8 @@ class RecordCheck:
         is_ambiguous = any(alias != name and alias in self.layout.fields for name, alias in aliases.items())
         by_name = None if is_ambiguous else True
         if self._is_model:
-            return validate(given, by_name=by_name)
-        return validate(import_module("pydantic_core").ArgsKwargs((), given), strict=False, by_name=by_name)
+            return run(given, by_name=by_name)
+        return run(import_module("pydantic_core").ArgsKwargs((), given), strict=False, by_name=by_name)
 
 
 check_of: Final[Callable[[type], RecordCheck | None]] = cache(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import builtins
-from collections.abc import Callable, Container
+from collections.abc import Callable
 from contextlib import suppress
 from functools import cache, partial
 from typing import Any, Final
@@ -19,7 +19,7 @@ from quorate.objects.values.instances import Parts, layout_of
 from quorate.objects.values.messages import equal_everywhere
 from quorate.objects.values.records import field_annotations
 from quorate.objects.values.scopes import CollectingScope, Scope
-from quorate.objects.values.validation_errors import KEYS, arguments_of, is_validation_error, validation_error
+from quorate.objects.values.validation_errors import STEPS, Steps, arguments_of, is_validation_error, validation_error
 
 ORIGIN: Final = "__quorate_origin__"
 """The attribute that says which step of a JSON call raised an exception (`objects.engine.json_calls`)."""
@@ -27,19 +27,19 @@ HIDES_EXCLUDED: Final = "__quorate_hides_excluded__"
 """The attribute that marks an exception whose models are sent without their fields with `exclude=True`."""
 
 
-def write_exception(error: Exception, field_names: Callable[[], Container[str]] | None = None) -> bytes:
+def write_exception(error: Exception, field_names: Callable[[], Steps] | None = None) -> bytes:
     """Encode an exception. A part that cannot be serialized is replaced by the name of its type. With *field_names*,
     which state format 7 has, pydantic's errors lose its wording."""
     layout: Any = layout_of(type(error))
     hides_excluded = vars(error).pop(HIDES_EXCLUDED, False)
-    keys = vars(error).pop(KEYS, ())
+    keys = vars(error).pop(STEPS, {})
     name, module, attributes, ((made_from, arguments),) = layout.take_apart(error)
     for mark in (ORIGIN, PLACE):  # a module may raise the same instance again
         vars(error).pop(mark, None)
     sendable = partial(_sendable, error=error)
     attributes = {name: sendable(value) for name, value in (attributes or {}).items()}
     if is_validation_error(name, module):
-        names = None if field_names is None else (field_names(), keys)
+        names = None if field_names is None else {**keys, **field_names()}
         arguments = arguments_of(error, sendable, names, is_of_json=PLACE in attributes)
     base = tuple(map(sendable, made_from)), tuple(map(sendable, arguments))
     if hides_excluded:
