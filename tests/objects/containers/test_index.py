@@ -85,6 +85,7 @@ def settle(bank):
 def small_steps(monkeypatch):
     monkeypatch.setattr(btree, "FANOUT", 4)
     monkeypatch.setattr(index_trees, "ENTRIES_PER_STEP", 4)
+    monkeypatch.setattr(index_trees, "ENTRIES_PER_TICK", 4)
 
 
 class Judge:

@@ -32,7 +32,9 @@ if TYPE_CHECKING:
     from quorate.objects.containers.map import Map
 
 ENTRIES_PER_STEP: Final = 250
-"""About 20 ms of indexing in a map of a million entries. Requests run between such steps."""
+"""The size of a map that is indexed at once, and a tick's step in the index of a `SortedMap`. It is 10 to 20 ms."""
+ENTRIES_PER_TICK: Final = 50
+"""A tick's step in a large `Index`. While a reply waits for the disk, several ticks may run."""
 _KEY_BYTES_MAX: Final = 4096
 _NAMED_MAX: Final = 20
 _DUPLICATE: Final = b"\0"

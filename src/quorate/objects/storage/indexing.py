@@ -70,8 +70,11 @@ def advance(classes: _Classes, rows: Rows) -> None:
     (name, key), *others = queue
     try:
         for build in unindexed(classes[name], rows, key) if name in classes else ():
-            build._extend_index(index_trees.ENTRIES_PER_STEP)
-            if not (isinstance(build, IndexTree) and build.state.problem):
+            if not isinstance(build, IndexTree):
+                build._extend_index(index_trees.ENTRIES_PER_STEP)
+                return
+            build._extend_index(index_trees.ENTRIES_PER_TICK)
+            if not build.state.problem:
                 return
     except (TypeError, ValueError):
         pass  # calls that need the order raise this error
