@@ -22,6 +22,7 @@ from quorate.cli.common.startup import Startup, transient_errors_as_failures
 from quorate.errors import ConfigurationError, UnknownStateFormat
 from quorate.exit_codes import ExitCode
 from quorate.folders.folder import HasLeft, ReplicaFolder, load_replica
+from quorate.host.system import spare_address_space
 from quorate.messages.report import Disk, Report
 from quorate.monitor.pulse import Pulse
 from quorate.monitor.service_manager import keep_informed, notify, notify_left
@@ -87,6 +88,7 @@ def replica(
     replica runs already, its port is taken, or this version of Quorate is older than the cluster's state; 3 stopped
     because of a defect or because its storage failed; 4 it was removed or replaced, and has destroyed its key.
     """
+    spare_address_space()  # before the first thread
     configure_logging(log_format, log_level)
     try:
         _run(folder, metrics, relay_output)

@@ -11,7 +11,6 @@ from typing import Final, NamedTuple
 
 from quorate.host.system import process_bytes
 
-_RLIMITS: Final = {resource.RLIMIT_DATA: "VmData", resource.RLIMIT_AS: "VmSize"}
 _LIMIT_FILES: Final = {"": "memory.max", "memory": "memory.limit_in_bytes"}
 """The file with a cgroup's limit, by controller. Version 2 names none."""
 
@@ -24,10 +23,15 @@ class Usage(NamedTuple):
 
 
 def memory_usage(sharers: int = 1) -> Usage:
-    """Return the lowest limit: an rlimit, or one of *sharers* equal parts of the cgroup's or the machine's memory."""
+    """Return the lowest limit: an rlimit, or one of *sharers* equal parts of the cgroup's or the machine's memory.
+    Of a limited address space, only what libraries and mapped files leave is for data."""
     shared = min([os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"), *cgroup_limits(Path("/"))]) // sharers
-    own = [(resource.getrlimit(kind)[0], field) for kind, field in _RLIMITS.items()]
-    limit, field = min(one for one in (*own, (shared, "RssAnon")) if one[0] != resource.RLIM_INFINITY)
+    limits = [(shared, "RssAnon")]
+    if (data := resource.getrlimit(resource.RLIMIT_DATA)[0]) != resource.RLIM_INFINITY:
+        limits.append((data, "VmData"))
+    if (space := resource.getrlimit(resource.RLIMIT_AS)[0]) != resource.RLIM_INFINITY:
+        limits.append((max(0, space - process_bytes("VmSize") + process_bytes("VmData")), "VmData"))
+    limit, field = min(limits)
     return Usage(limit, process_bytes(field))
 
 

@@ -32,6 +32,8 @@ IS_LINUX: Final = IS_UNIX and os.uname().sysname == "Linux"
 _PR_SET_PDEATHSIG: Final = 1
 _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
+_M_ARENA_MAX: Final = -8
+_SMALL_STACK_BYTES: Final = 2 << 20
 _NETLINK_SOCK_DIAG: Final = 4
 _SOCK_DIAG_BY_FAMILY: Final = 20
 _NLM_F_REQUEST: Final = 1
@@ -234,6 +236,18 @@ def trim_heap(trim_threshold: int, mmap_threshold: int) -> None:
         library.malloc_trim(0)
         library.mallopt(_M_TRIM_THRESHOLD, trim_threshold)
         library.mallopt(_M_MMAP_THRESHOLD, mmap_threshold)
+
+
+def spare_address_space() -> None:
+    """Under an rlimit, memory counts even if it is only reserved. Then let new threads have small stacks and share one
+    heap: glibc would reserve 8 and 64 MiB for each."""
+    limits = {resource.getrlimit(kind)[0] for kind in (resource.RLIMIT_AS, resource.RLIMIT_DATA)}
+    if limits != {resource.RLIM_INFINITY}:
+        import ctypes
+
+        threading.stack_size(_SMALL_STACK_BYTES)
+        with suppress(OSError, AttributeError):
+            ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)
 
 
 def allow_open_files(wanted: int) -> int:

@@ -2,7 +2,6 @@
 
 import errno
 import os
-import resource
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -24,6 +23,7 @@ from support.redis.subjects import command
 
 pytestmark = [pytest.mark.processes, pytest.mark.real_starts, pytest.mark.slow]
 LIMIT = 500 << 20
+DATA, ADDRESS_SPACE = "-d", "-v"
 VALUE = os.urandom(500_000)
 
 
@@ -61,23 +61,23 @@ def is_stored(put, key):
 
 
 @pytest.mark.parametrize(
-    ("service", "calls", "replicas", "durability"),
+    ("service", "calls", "replicas", "durability", "rlimit"),
     [
-        ("redis", sets, 1, "sync"),
-        ("objects", entries, 1, "sync"),
-        ("redis", strings, 1, "memory"),
-        pytest.param("redis", strings, 4, "sync", marks=pytest.mark.long),
+        ("redis", sets, 1, "sync", DATA),
+        ("objects", entries, 1, "sync", ADDRESS_SPACE),
+        ("redis", strings, 1, "memory", DATA),
+        pytest.param("redis", strings, 4, "sync", DATA, marks=pytest.mark.long),
     ],
 )
-def test_full_memory_refuses_growth_until_data_are_deleted(tmp_path, service, calls, replicas, durability):
+def test_full_memory_refuses_growth_until_data_are_deleted(tmp_path, service, calls, replicas, durability, rlimit):
     directory, addresses = tmp_path / "cluster", [(LOOPBACK, port) for port in free_ports(replicas)]
     create_cluster(directory, addresses, service, new_settings(durability=durability))
     with ExitStack() as stack:
         for number in range(replicas):
             words = [sys.executable, "-m", "quorate", "replica", directory / f"replica-{number}"]
+            words = ["sh", "-c", f'ulimit {rlimit} {LIMIT >> 10} && exec "$@"', "sh", *words]
             process = stack.enter_context(subprocess.Popen(words, env=environment_of_child()))
             stack.callback(process.kill)
-            resource.prlimit(process.pid, resource.RLIMIT_DATA, (LIMIT, LIMIT))
         put, is_there, delete = calls(stack.enter_context(quorate.connect_sync(directory, wait_seconds=scaled(30))))
         keys, numbers = [], count()
 
@@ -92,4 +92,5 @@ def test_full_memory_refuses_growth_until_data_are_deleted(tmp_path, service, ca
             list(deleters.map(delete, keys))
         eventually(lambda: is_stored(put, -1), "writing resumes", 60)
         told = Helpers.status(directory)["replicas"]
-        assert [one["memory"]["limit_bytes"] for one in told] == [LIMIT] * replicas
+        limits = [one["memory"]["limit_bytes"] for one in told]
+        assert limits == [LIMIT] * replicas if rlimit == DATA else LIMIT // 2 < limits[0] < LIMIT
