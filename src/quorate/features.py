@@ -124,6 +124,7 @@ ONE_CALL_BEHIND_DROP: Final = 7  # in the rest of that batch, each key gets one 
 FILLERS_WITHOUT_TICK: Final = 7  # the batches that fill a checkpoint interval fire no timers
 PLAIN_RECORDS: Final = 7  # in all versions of classes, the rules of docs/reference/constraints.md
 MEMORY_IN_ERRORS: Final = 7  # a refusal for lack of room names memory as well as the disks
+REPLIES_WITHIN_HEADROOM: Final = 7  # Redis builds no reply in pieces for which the replicas lack room
 ROWS_FOR_ADMINISTRATORS: Final = 7  # other keys cannot fill the access table
 REPEAT_ERRORS: Final = 7  # an argument that repeats too much is told so
 CONSUMER_ATTEMPTS: Final = 7  # a stream's consumer is created and seen when it tries to read or claim

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from typing import Any
 
 import pytest
@@ -9,7 +10,7 @@ import pytest
 from quorate.core.ports import Context
 from quorate.redis.engine import Pipeline, RedisService, encode_operation
 from quorate.redis.engine.errors import REPLY_HAS_NO_ROOM, CommandError, string_too_long
-from quorate.redis.engine.limits import AROUND_A_STRING, Limits
+from quorate.redis.engine.limits import AROUND_A_STRING, LARGEST_REPLY, Limits
 from quorate.redis.engine.operation import Restricted, Sourced, Transaction, Waiting, encode_command
 from quorate.redis.engine.pieces import (
     GONE,
@@ -84,6 +85,28 @@ def test_a_large_reply_is_fetched_in_pieces(small: Any) -> None:
     assert small.service.query(encode_part(Fetch(kept.name, 0)), context._replace(client=b"d" * 32)) is None
     ask(small, Forget(kept.name))
     assert small.service.query(encode_part(Fetch(kept.name, 0)), context) is None
+
+
+@pytest.mark.parametrize(("state_format", "is_built"), [(6, True), (7, False)])
+def test_no_reply_is_built_for_which_the_replicas_lack_room(small: Any, state_format: int, is_built: bool) -> None:
+    ask(small, Whole(b"set", send(small, b"set")))
+    small.service.disk_headroom[0] = len(VALUE)
+    reply = ask(small, Generous(GET), state_format=state_format)
+    assert kept_reply(reply) if is_built else reply.startswith(b"-ERR the replies")
+    small.service.disk_headroom[0] = 1 << 30
+    assert kept_reply(ask(small, Generous(GET), state_format=state_format))
+
+
+def test_an_mget_that_is_too_large_does_not_copy_all_values(subject: Any) -> None:
+    keys = [f"key{number}" for number in range(100)]
+    for key in keys:
+        subject.ask("SET", key, bytes(500_000))
+    tracemalloc.start()
+    try:
+        assert subject.ask("MGET", *keys).startswith(b"-ERR the replies")
+        assert tracemalloc.get_traced_memory()[1] < 1.5 * LARGEST_REPLY
+    finally:
+        tracemalloc.stop()
 
 
 def test_scripts_can_read_large_values(small: Any) -> None:

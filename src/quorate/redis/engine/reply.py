@@ -42,9 +42,14 @@ def room_for(size: int) -> Iterator[None]:
         _Room.largest = LARGEST_REPLY
 
 
+def has_room(size: int) -> bool:
+    """Whether an array reply may have *size* bytes."""
+    return size <= _Room.largest
+
+
 def check_room(values: int, their_bytes: int = 0) -> None:
     """Raise CommandError if a reply of *values* bulk strings would be too large. Call it before building the reply."""
-    if their_bytes + _BYTES_AROUND_A_BULK * values > _Room.largest:
+    if not has_room(their_bytes + _BYTES_AROUND_A_BULK * values):
         raise ReplyTooLarge
 
 
@@ -68,7 +73,7 @@ def array(replies: Iterable[bytes]) -> bytes:
         if room < 0:
             raise ReplyTooLarge
         items.append(reply)
-    return b"*%d\r\n" % len(items) + b"".join(items)
+    return b"".join([b"*%d\r\n" % len(items), *items])
 
 
 def lines(texts: Iterable[bytes]) -> bytes:

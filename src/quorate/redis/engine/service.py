@@ -11,6 +11,7 @@ from typing import Self
 from quorate import features
 from quorate.config import Settings
 from quorate.contract.budget import has_deterministic_access
+from quorate.contract.headroom import NO_LIMIT
 from quorate.contract.tracking import UNTRACKED, Tracker, has_own_state
 from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
@@ -161,18 +162,21 @@ class RedisService:
             return error.reply
 
     def _execute_generously(self, operation: bytes, context: Context, largest: int) -> bytes:
-        """Execute an operation with a reply limit of *largest* bytes, storing a large reply in chunks."""
+        """Execute an operation with a reply limit of *largest* bytes, storing a large reply in chunks. That grows
+        the state, so the headroom limits it too."""
         pieces, client, state_format = self._keyspace.pieces, context.client, context.state_format
         if not pieces.can_pin(client, largest) and self._needs_pin(operation, state_format):
             raise CommandError(NO_ROOM)
-        limits = self._limits._replace(largest_reply=max(self._limits.largest_reply, largest))
+        is_limited = state_format >= features.REPLIES_WITHIN_HEADROOM
+        room = max(self._limits.largest_reply, self._keyspace.work.headroom[0] if is_limited else NO_LIMIT)
+        limits = self._limits._replace(largest_reply=max(self._limits.largest_reply, min(largest, room)))
         with room_for(limits.largest_reply):
             begun = None if self.compiled is None else self.compiled.begin(operation, context)
             reply = self._execute(operation, context, limits, begun)
         if len(reply) <= self._limits.largest_reply:
             return reply
         if not (is_pinned := self._needs_pin(operation, state_format)):
-            pieces.make_room_for_reply(client, len(reply), largest, state_format)
+            pieces.make_room_for_reply(client, len(reply), min(largest, room // 2), state_format)
         size = min(PIECE_BYTES, self._limits.largest_reply) if state_format >= features.SMALL_PIECES else PIECE_BYTES
         name, now = b"%x" % self._keyspace.clock.version, self._keyspace.monotonic(context.time)
         return pieces.keep(client, name, reply, now, size, is_pinned=is_pinned)

@@ -34,7 +34,7 @@ from quorate.redis.engine.numbers import (
     round_long_double,
 )
 from quorate.redis.engine.paged.large_string import LargeString, Text
-from quorate.redis.engine.reply import OK, ONE, ZERO, array, bulk, integer
+from quorate.redis.engine.reply import OK, ONE, ZERO, array, bulk, check_room, has_room, integer
 
 
 def get(call: Call, arguments: list[bytes]) -> bytes:
@@ -187,10 +187,16 @@ def _set_with_deadline(name: str, time_format: TimeFormat) -> Handler:
 def mget(call: Call, arguments: list[bytes]) -> bytes:
     """MGET key [key ...]"""
     keys = arguments[1:]
-    entries = {key: call.database.find(key) for key in dict.fromkeys(keys)}  # each lookup may copy the value
-    values = (None if entry is None else entry.value for entry in map(entries.get, keys))
+    found, size = {}, 0
+    for key in dict.fromkeys(keys):  # each lookup may copy the value
+        entry = call.database.find(key)
+        if entry is not None and isinstance(entry.value, Text):
+            size += len(entry.value)
+            if has_room(size):
+                found[key] = bulk(entry.value[:])
+    check_room(0, size)
     null = call.dialect.null
-    return array(bulk(value[:]) if isinstance(value, Text) else null for value in values)
+    return array(found.get(key, null) for key in keys)
 
 
 def mset(call: Call, arguments: list[bytes]) -> bytes:
