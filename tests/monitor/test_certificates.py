@@ -99,6 +99,14 @@ def test_a_link_that_is_down_for_a_certificate_is_not_blamed_on_a_firewall(clust
     assert "firewall" not in denied(cluster, answers)["links"]
 
 
+def test_a_link_of_a_replica_that_has_just_restarted_is_not_blamed_on_a_firewall(cluster: ClusterFolder) -> None:
+    answers = cut(answers_of(4), (2, 3))
+    assert "check the firewalls" in denied(cluster, answers)["links"]
+    answers[2]["uptime_seconds"] = 0.5
+    assert "firewall" not in (found := denied(cluster, answers)["links"])
+    assert "one of them has just started, so wait" in found
+
+
 def test_a_refused_file_is_named_and_stops_a_rolling_restart(cluster: ClusterFolder) -> None:
     answers = answers_of(4)
     answers[2]["certificate_refused"] = "replica-2/tls.pem does not exist"

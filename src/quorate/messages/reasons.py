@@ -14,6 +14,8 @@ class Code(StrEnum):
     HANDSHAKE_CLOSED = auto()
     HANDSHAKE_SILENT = auto()
     """The peer's kernel has accepted the connection, so a process listens there, but that has not answered."""
+    JUST_STARTED = auto()
+    """One end of a link has had no time to connect."""
     FRAME_TOO_LARGE = auto()
     OVERLOADED = auto()
     DUPLICATE = auto()

@@ -21,6 +21,8 @@ from quorate.runtime.health.hearing import is_silent
 Pair = tuple[int, int]
 """The two ends of a link, the lower id first."""
 _REASON_LETTERS_MAX: Final = 200
+_CONNECTING_SECONDS: Final = 10
+_WHILE_CONNECTING: Final = (Code.OTHER, Code.CONNECTION_REFUSED, Code.HANDSHAKE_CLOSED, Code.HANDSHAKE_SILENT)
 
 
 def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dict[Pair, Reason]:
@@ -40,6 +42,9 @@ def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dic
             continue
         if state != CONNECTED:
             why = Reason(f"replica {own} says: {state[:_REASON_LETTERS_MAX]}", one.code_of(state))
+            uptimes = (end.uptime_seconds for end in (one, other) if end.uptime_seconds is not None)
+            if why.code in _WHILE_CONNECTING and any(seconds < _CONNECTING_SECONDS for seconds in uptimes):
+                why = why._replace(code=Code.JUST_STARTED)
         elif heard and own in intervals and peer in intervals and is_silent(heard.silent_seconds, intervals[peer]):
             what = "gets bytes, but has had no STATUS, from" if heard.brings_bytes else "has heard nothing of"
             text = f"replica {own} {what} replica {peer} for {heard.silent_seconds:.0f} seconds"
@@ -98,7 +103,9 @@ def describe_links(dead: Mapping[Pair, Reason]) -> Iterator[str]:
             if len(pairs) == 1
             else f"the links between replica {replica} and {name_replicas(others)} are {state}"
         )
-        yield f"{what} ({why.text}): check {suspects}, and their logs"
+        is_early = why.code is Code.JUST_STARTED
+        advice = "one of them has just started, so wait" if is_early else f"check {suspects}, and their logs"
+        yield f"{what} ({why.text}): {advice}"
 
 
 def _explain(code: Code) -> tuple[str, str]:
