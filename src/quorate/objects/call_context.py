@@ -23,6 +23,10 @@ REFUSAL: Final = "__quorate_refusal__"
 LOCAL_VALUES: Final = "__quorate_local_values__"
 FIXED_ADDRESS: Final = " at 0x000000000000"
 """What a default `repr` shows in a method."""
+KEPT_ADDRESS: Final = (
+    "a call cannot store or return the address in a default `repr`, as of a generator or a function: add the missing "
+    "`()` or `list(...)`, or give the class a `__repr__`"
+)
 _BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 

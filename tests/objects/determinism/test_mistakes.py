@@ -21,7 +21,8 @@ from quorate.runtime.interrupts import _is_in_user_code
 from quorate.testing import LocalCluster
 
 HEAD = """
-import copy, functools, glob, heapq, itertools, json, logging, os, random, socket, time, warnings, zoneinfo, quorate
+import copy, functools, glob, hashlib, heapq, itertools, json, logging, os, random, socket, time
+import warnings, zoneinfo, quorate
 from collections import deque
 from dataclasses import dataclass
 from os import getpid as pid
@@ -52,8 +53,23 @@ def fill():
 def double(number):
     return 2 * number
 
+class Ids:
+    last = 0
+    def _step(self): self.last += 1
+    def get(self): self._step(); return self.last
+    def peek(self): return self.last
+
+class Ticket:
+    count, issued = 0, []
+    @classmethod
+    def issue(cls): cls.issued.append(1)
+
+def remember(item, into): into.append(item)
+def collect(item, items=[]): remember(item, into=items)
+def take(source): return next(source)
+
 fill()
-SHARED = Tag()
+SHARED, IDS = Tag(), Ids()
 
 @quorate.replicated
 class Account:
@@ -86,6 +102,19 @@ MISTAKES = {
     "hex(hash((None, Tag())))": "address",
     "self.note = f'{Tag()}'": "give the class a `__repr__`",
     "return str([Entry(Tag())])": "give the class a `__repr__`",
+    "self.note = f'Hello {self.note.title}'": "add the missing",
+    "return f'{(one for one in [1])}'": "add the missing",
+    "return '%s' % map(str, [1])": "add the missing",
+    "return str([fill, lambda: 1])": "add the missing",
+    "return str(hashlib.sha256(b'a'))": "add the missing",
+    "return str(object())": "add the missing",
+    "time.process_time()": "process",
+    "IDS.get()": "variable `IDS`",
+    "Ticket.count += 1": "variable `Ticket`",
+    "Ticket.issue()": "variable `Ticket`",
+    "remember(1, SEEN['all'])": "variable `SEEN`",
+    "collect(1)": "default argument of .*collect",
+    "take(numbers)": "variable `numbers`",
     "next(numbers)": "variable `numbers`",
     "global total; total += 1": "variable `total`",
     "global fresh; fresh = 1": "variable `fresh`",
@@ -109,6 +138,9 @@ HARMLESS = {
     "log.warning('%s', Tag()); print(Tag()); return 'logged'": "logged",
     "return str((hash((1, 2)) == (1, 2).__hash__(), len({Node(), copy.deepcopy(Node())})))": "(True, 2)",
     "return str(Listed([1]))": "[1]",
+    "print(fill); return '<function f at 0x7f1234567890>'": "<function f at 0x7f1234567890>",
+    "return json.dumps(fill, default=str)": '"<function fill at 0x000000000000>"',
+    "remember(1, own := []); collect(2, own); return str((own, IDS.peek()))": "([1, 2], 0)",
     "return str(double(2) + FEES['low'] + TABLE[1])": "6",
     "SEEN = {}; SEEN[1] = 1; return str(SEEN)": "{1: 1}",
     "import colorsys, mimetypes; return mimetypes.MimeTypes().guess_type('a.html')[0]": "text/html",
@@ -123,6 +155,8 @@ def method(body, result="str | None"):
 def assert_unchanged(module):
     assert (module.total, module.SEEN, list(module.RECENT), vars(module.SHARED)) == (0, {"all": []}, [], {})
     assert not hasattr(module, "fresh")
+    assert (vars(module.IDS), module.Ticket.count, module.Ticket.issued) == ({}, 0, [])
+    assert module.collect.__defaults__ == ([],)
 
 
 @pytest.mark.parametrize("body", MISTAKES)
@@ -142,7 +176,7 @@ def test_what_is_harmless_still_works(bank_of, body):
     assert not any(one.is_sure for one in examine(bank.path.read_text()))
 
 
-@pytest.mark.parametrize("body", [body for body, error in MISTAKES.items() if "variable" not in error])
+@pytest.mark.parametrize("body", [body for body, error in MISTAKES.items() if not re.match("variable|default", error)])
 def test_local_values_opts_out(bank_of, body):
     bank = bank_of(method(body), HEAD.replace("@quorate.replicated", "@quorate.local_values\n@quorate.replicated"))
     bank["a"].act()
@@ -204,8 +238,8 @@ def test_a_variable_of_another_module_is_watched(bank_of, tmp_path):
 
 
 def test_constants_and_loggers_are_not_watched(bank_of):
-    body = "fees = FEES.copy(); fees.clear(); log.handlers.clear(); return str((FEES['low'], TABLE[1], SHARED.size))"
-    bank = bank_of(method(body), HEAD)
+    body = "fees = FEES.copy(); fees.clear(); log.handlers.clear(); return str((FEES.get('low'), TABLE[1], IDS.peek()))"
+    bank = bank_of(method(body), HEAD.replace("items=[]", "items=None"))
     bank["a"].act()
     assert not bank.service.active.registry.class_values._values
 
@@ -284,11 +318,15 @@ SURE = (
     *("os.environ['A']", "os.environ.get('A')", "open('a')", "sys.argv[0]", "time.sleep(1)", "pid()", "next(numbers)"),
     *("global total; total += 1", "SEEN[1] = 1", "RECENT.append(1)", "fill()", "uuid.uuid4()", "requests.post('')"),
     *("threading.get_ident()", "multiprocessing.current_process().pid", "tempfile.mkstemp()"),
+    *("sqlite3.connect('a.db')", "time.process_time()", "tempfile.NamedTemporaryFile()"),
+    *("self.note = SETTING", "if LIMIT > 1: self.note = ''", "return time.time() - STARTED"),
+    "pass\nregion: str = os.getenv('REGION', '').upper()",
 )
 UNSURE = (
     *("os.path.join('a')", "Path('a')", "hash('a')", "list({'a'})", "self.other = 1", "global total; return total"),
-    *("METRIC.add(1)", "SETTING", "sorted([], key=lambda id: id)", "match {}:\n        case {'id': id}: return id"),
-    *("id(self)", "threading.Lock()"),
+    *("METRIC.add(1)", "sorted([], key=lambda id: id)", "match {}:\n        case {'id': id}: return id"),
+    *("id(self)", "threading.Lock()", "sqlite3.connect(':memory:')", "return RATES", "TRACER.start()"),
+    *("log.info('in %s', SETTING)", "if SETTING: print(1)", "return CLOCK()", "return CLOCKS[0]()"),
     "pass\n@classmethod\ndef connect(cls):\n    return os.environ['SHOP']",
 )
 
@@ -296,6 +334,8 @@ UNSURE = (
 @pytest.mark.parametrize("body", SURE + UNSURE)
 def test_only_what_cannot_be_right_is_sure(body):
     top = "\nMETRIC = meter.create_counter('calls')\nSETTING = os.environ['A']\nimport uuid, requests\n"
-    top += "import multiprocessing, sys, tempfile, threading\n"
+    top += "import multiprocessing, sqlite3, sys, tempfile, threading\nLIMIT = 2 * int(SETTING)\n"
+    top += "STARTED = time.time()\nCLOCK = time.time\nCLOCKS = [lambda: time.time()]\n"
+    top += "RATES = json.load(open(os.environ['RATES']))\nTRACER = tracing.connect(SETTING)\n"
     source = HEAD + "".join(f"    {line}\n" for line in method(body).splitlines()) + top
     assert any(one.is_sure for one in examine(source)) == (body in SURE)

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import date
+from functools import cache
 from itertools import count
 from typing import Annotated
 
@@ -138,15 +139,9 @@ class Login(pydantic.BaseModel):
     key: pydantic.Base64Bytes = b""
 
 
-class Templates:
-    tagged = None
-
-    def get(self):
-        self.tagged = self.tagged or Tagged(tags="a,b")
-        return self.tagged.model_copy(deep=True)
-
-
-TEMPLATES = Templates()
+@cache
+def template():
+    return Tagged(tags="a,b")
 
 
 @quorate.replicated
@@ -164,7 +159,7 @@ class Desk:
         self.coded.code = code
 
     def from_template(self) -> None:
-        self.tagged = TEMPLATES.get()
+        self.tagged = template().model_copy(deep=True)
 
 
 def test_an_argument_has_to_pass_its_own_checks_and_come_out_equal():
@@ -200,7 +195,7 @@ def test_a_refusal_counts_whatever_its_exception():
 
 
 def test_a_cached_record_gets_one_verdict_in_a_cold_and_in_a_warm_process():
-    vars(TEMPLATES)["tagged"] = None  # an assignment would have the replica watch it
+    template.cache_clear()
     for _ in range(2):
         replica = replica_of(Desk)
         replica.open(Desk, "a").from_template()

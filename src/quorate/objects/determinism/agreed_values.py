@@ -241,6 +241,7 @@ _GUARDS: Final[dict[tuple[object, str], Function]] = {
     **{(os, name): partial(refuse, _FILES) for name in (*_OF_FILES, "remove", "rename", "replace")},
     **{(os, name): partial(refuse, _PROCESS) for name in ("getpid", "getppid", "getuid", "uname", "cpu_count")},
     (socket, "gethostname"): partial(refuse, _PROCESS),
+    **{(time, f"{of}_time{unit}"): partial(refuse, _PROCESS) for of in ("process", "thread") for unit in ("", "_ns")},
     (time, "sleep"): partial(refuse, _SLEEP),
 }
 _FUNCTIONS: Final[dict[tuple[object, str], Function]] = {

@@ -23,6 +23,11 @@ Function = Callable[..., Any]
 _HEADER_BYTES: Final = object.__basicsize__
 _POINTER_BYTES: Final = ctypes.sizeof(ctypes.c_void_p)
 _METH_VARARGS_KEYWORDS: Final = 3
+_TP_REPR_AT: Final = _HEADER_BYTES + 9 * _POINTER_BYTES
+_PY_TP_REPR: Final = 66
+_get_slot: Final = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.py_object, ctypes.c_int)(
+    ("PyType_GetSlot", ctypes.pythonapi)
+)
 _new_builtin: Final = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.py_object, ctypes.py_object)(
     ("PyCFunction_NewEx", ctypes.pythonapi)
 )
@@ -52,7 +57,10 @@ def _why_unsafe() -> str | None:
 
 
 def _has_known_layout() -> bool:
-    """Whether both kinds of function consist of exactly the pointers that `FunctionPatch` exchanges."""
+    """Whether both kinds of function consist of exactly the pointers that `FunctionPatch` exchanges, and classes have
+    their slot where `replace_repr` expects it."""
+    if any(_repr_slot(cls).value != _get_slot(cls, _PY_TP_REPR) for cls in (object, MethodType)):
+        return False
     builtin: Any = bytearray().append
     method = MethodType(check_interpreter, builtin)
     offsets = [at for one in (builtin, method) for at in (type(one).__basicsize__, type(one).__weakrefoffset__)]
@@ -108,6 +116,23 @@ class AttributePatch:
         """Apply the patch, or remove it."""
         self._attributes[self._name], self._spare = self._spare, self._attributes[self._name]
         ctypes.pythonapi.PyType_Modified(self._class)
+
+
+def _repr_slot(cls: type) -> ctypes.c_void_p:
+    return ctypes.c_void_p.from_address(id(cls) + _TP_REPR_AT)
+
+
+def replace_repr(cls: type, method: Function) -> None:
+    """Replace the `repr` of a built-in class, and of those that inherit it, for good. CPython calls a class's slot, so
+    they get the slot of classes written in Python, which looks up `__repr__`."""
+    check_interpreter()
+    written_in_python = type("Shown", (), {"__repr__": method})
+    original, by_lookup, waiting = _repr_slot(cls).value, _repr_slot(written_in_python).value, [cls]
+    AttributePatch(cls, "__repr__", method).toggle()
+    while waiting and original != by_lookup:
+        if (slot := _repr_slot(one := waiting.pop())).value == original:
+            slot.value = by_lookup
+            waiting += type.__subclasses__(one)
 
 
 def bound_builtins(*classes: type) -> list[BuiltinFunctionType]:

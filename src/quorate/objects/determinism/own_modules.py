@@ -5,30 +5,33 @@
 
 from __future__ import annotations
 
-import ast
+import hashlib
 import inspect
-import random
 import re
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from functools import lru_cache
+from functools import cache
 from pathlib import Path
-from types import ModuleType
+from types import BuiltinFunctionType, CoroutineType, FunctionType, GeneratorType, MethodWrapperType, ModuleType
 from typing import Any, Final, NamedTuple
 
 from quorate.objects.call_context import FIXED_ADDRESS
 from quorate.objects.determinism.agreed_values import for_libraries_too, for_own_code, refuse, running_host
-from quorate.objects.determinism.outline import SOURCES_KEPT, Function, module_in, tree_of
-from quorate.objects.determinism.static_analysis import MUTATORS
+from quorate.objects.determinism.changed_variables import ADVANCED, ASSIGNED, changes_in
+from quorate.objects.determinism.interception import replace_repr
+from quorate.objects.determinism.outline import module_in
 
 CHANGED_VARIABLE: Final = (
     "the module's variable `{name}` would not be stored, so a call cannot change it: use a field, or `functools.cache` "
     "for a cache; or, if an import changes it, move that import to the top of the module"
 )
 _ADDRESS: Final = "an object's address, as `id` and a default `hash` do: compare with `is`, or use a field"
-_ADVANCERS: Final = frozenset(name for name in random.__all__ if name.islower())
-_CHANGES_ARGUMENT: Final = re.compile(r"(\w+\.)?(heap(push|pop|pushpop|replace|ify)|insort(_left|_right)?|shuffle)")
+_IN_REPR: Final = re.compile(r" (at|@) 0x[0-9a-fA-F]+(?=>)")
+_SHOW_ADDRESSES: Final[tuple[type, ...]] = (
+    *(object, memoryview, FunctionType, BuiltinFunctionType, MethodWrapperType, GeneratorType, CoroutineType),
+    type(hashlib.sha256()),
+)
 _HASH_OF_NONE: Final = 0xFCA86420
 """As from Python 3.12 on. Before, it depends on an address."""
 
@@ -47,86 +50,25 @@ def guard_modules(modules: Mapping[str, ModuleType], sources: Mapping[str, bytes
     for name in modules.keys() - texts.keys():  # as in a `LocalCluster`
         with suppress(OSError, TypeError):
             texts[name] = Path(inspect.getsourcefile(modules[name]) or "").read_bytes()
+    _guard_reprs()
     found = []
     for name, module in modules.items():
         for word, guarded in _BUILT_INS.items():
             if re.search(rf"\b{word}\b".encode(), texts.get(name, b"")):
                 vars(module).setdefault(word, guarded)
-        classes: list[Any] = [one for one in vars(module).values() if isinstance(one, type) and one.__module__ == name]
-        for cls in classes:
-            if cls.__repr__ is object.__repr__:
-                _guard_repr(cls)
-    for name, path, how in _changes_in(tuple((name, texts.get(name, b"")) for name in sorted(modules))):
+    for name, path, how in changes_in(tuple((name, texts.get(name, b"")) for name in sorted(modules))):
         module, (first, *rest) = modules[name], path.split(".")
         while rest and any(vars(module).get(first) is one for one in modules.values()):
             module, first = vars(module)[first], rest.pop(0)
         value = vars(module).get(first)
-        if how != "advanced":
-            found.append(Variable(module, first, how == "assigned" and not rest))
+        classes = (value if isinstance(value, type) else type(value)).__mro__
+        if hasattr(type(value), how) and not any(cls.__module__ in modules for cls in classes):
+            continue  # a namesake of the method that changes its object, as `dict.get` may be
+        if how != ADVANCED:
+            found.append(Variable(module, first, how == ASSIGNED and not rest))
         elif isinstance(value, Iterator) and not isinstance(value, _GuardedIterator):
             vars(module)[first] = _GuardedIterator(value, first)
     return list(dict.fromkeys(found))
-
-
-@lru_cache(SOURCES_KEPT)
-def _changes_in(sources: tuple[tuple[str, bytes], ...]) -> list[tuple[str, str, str]]:
-    """Return (module, dotted name, how) for each change that a function makes to something that is not local."""
-    trees = {name: tree_of(source) for name, source in sources}
-    nodes = ((name, node) for name, tree in trees.items() for node in ast.walk(tree))
-    functions = [(name, node) for name, node in nodes if isinstance(node, Function | ast.Lambda)]
-    named = {getattr(node, "id", getattr(node, "attr", "")) for _, one in functions for node in ast.walk(one)}
-    statements = (node.value for tree in trees.values() for node in tree.body if isinstance(node, ast.Expr))
-    only_at_import = {ast.unparse(node.func) for node in statements if isinstance(node, ast.Call)} - named
-    return [
-        (name, path[0], how)
-        for name, function in functions
-        if getattr(function, "name", "") not in only_at_import
-        for target, how in _changes_by(list(ast.walk(function)))
-        if (path := re.match(r"[\w.]+", ast.unparse(target)))
-    ]
-
-
-def _changes_by(nodes: list[ast.AST]) -> Iterator[tuple[ast.expr, str]]:
-    shared = {name for node in nodes if isinstance(node, ast.Global) for name in node.names}
-    local = {node.arg for node in nodes if isinstance(node, ast.arg)}
-    local |= {node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)} - shared
-    aliases = [(name, one) for name, one in _aliases_in(nodes) if _root_of(one) not in local]
-    for node in nodes:
-        match node:
-            case ast.Name(ctx=ast.Store() | ast.Del()) | ast.Attribute(ctx=ast.Store() | ast.Del()):
-                target: ast.expr = node
-                how = "assigned"
-            case ast.Subscript(ctx=ast.Store() | ast.Del()):
-                target, how = node.value, "mutated"
-            case ast.Call(func=function, args=[target, *_]) if _CHANGES_ARGUMENT.fullmatch(ast.unparse(function)):
-                how = "mutated"
-                yield from [(function, how)] if _root_of(function) not in local else []  # as in `DICE.shuffle`
-            case ast.Call(func=ast.Attribute(value=target, attr=method)) if method in MUTATORS or method in _ADVANCERS:
-                how = "mutated"
-            case ast.Call(func=ast.Name(id="next"), args=[target, *_]):
-                how = "advanced"
-            case _:
-                continue
-        if _root_of(target) not in local:
-            yield target, how
-        elif how == "mutated" or isinstance(node, ast.Attribute):
-            yield from ((one, "mutated") for name, one in aliases if name == _root_of(target))
-
-
-def _aliases_in(nodes: list[ast.AST]) -> Iterator[tuple[str, ast.expr]]:
-    """Yield each name that is bound to a variable or to a part of one, with that variable. A copy does not count."""
-    for node in nodes:
-        match node:
-            case ast.Assign(targets=[target], value=value) | ast.For(target=target, iter=value):
-                if isinstance(value, ast.Call) and getattr(value.func, "attr", "") in ("get", "values", "items"):
-                    value = value.func
-                is_slice = isinstance(getattr(value, "slice", None), ast.Slice)
-                if isinstance(value, ast.Name | ast.Attribute | ast.Subscript) and not is_slice:
-                    yield from ((one.id, value) for one in getattr(target, "elts", [target]) if type(one) is ast.Name)
-
-
-def _root_of(node: ast.expr) -> str:
-    return re.split(r"\W", ast.unparse(node))[0]
 
 
 class _GuardedIterator(Iterator[Any]):
@@ -145,20 +87,20 @@ class _GuardedIterator(Iterator[Any]):
         return getattr(self._iterator, name)
 
 
-def _guard_repr(cls: Any) -> None:
-    """A default `repr` may be printed or be part of an error, so the call fails only if it keeps or returns one."""
+@cache
+def _guard_reprs() -> None:
+    """Hide the address in the `repr` of all objects, such as a function that was not called. It may be printed or be
+    part of an error, so the call fails only if it keeps or returns one."""
 
-    def original(self: object) -> str:
-        return str(super(cls, self).__repr__())
+    def fixed(original: Any, value: object) -> str:
+        return _IN_REPR.sub(FIXED_ADDRESS, original(value))
 
-    def fixed(_: object, self: object) -> str:
-        return original(self).replace(f" at {id(self):#x}", FIXED_ADDRESS)
-
-    def noted(_: object, self: object) -> str:
+    def noted(original: Any, value: object) -> str:
         running_host().note_default_repr()
-        return fixed(_, self)
+        return fixed(original, value)
 
-    cls.__repr__ = for_own_code(noted, for_libraries_too(fixed, original))
+    for cls in _SHOW_ADDRESSES:
+        replace_repr(cls, for_own_code(noted, for_libraries_too(fixed, cls.__repr__)))
 
 
 def _has_default_hash(value: Any) -> bool:

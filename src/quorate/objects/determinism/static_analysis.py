@@ -67,10 +67,10 @@ _NAMES: Final = {
     **dict.fromkeys(("secrets", "uuid.uuid1", "uuid.uuid4", "os.urandom", "numpy.random"), _ENTROPY),
     **dict.fromkeys(("time.sleep", "asyncio.sleep"), _WAITS),
     **dict.fromkeys(("os", "socket", "platform", "getpass", "locale", "sys", "pathlib", "glob", "shutil"), _OUTSIDE),
-    **dict.fromkeys(("subprocess", "threading", "multiprocessing", "tempfile", "sqlite3"), _OUTSIDE),
+    **dict.fromkeys(("subprocess", "threading", "multiprocessing", "tempfile", "sqlite3", "shelve"), _OUTSIDE),
     **dict.fromkeys(("urllib", "http", "requests", "httpx", "aiohttp", "open", "input"), _OUTSIDE),
     **dict.fromkeys(("id", "hash", "object", "globals", "locals", "gc", "inspect"), _ADDRESS),
-    **dict.fromkeys(("time.process_time", "time.thread_time"), _ADDRESS),
+    **dict.fromkeys(("time.process_time", "time.thread_time", "time.process_time_ns", "time.thread_time_ns"), _ADDRESS),
     **dict.fromkeys([f"math.{name}" for name in _INEXACT], _DIGITS),
     **dict.fromkeys(("sys.stdout", "sys.stderr")),
 }
@@ -81,9 +81,18 @@ _SURE: Final = re.compile(
     r"|socket\.(gethostname|create_connection)|subprocess\.(run|call|check_\w+|Popen)|urllib\.request\.urlopen"
     r"|(requests|httpx)\.(get|post|put|patch|delete|request)"
     r"|sys\.argv\b.*|threading\.get_(ident|native_id)|multiprocessing\.current_process"
-    r"|tempfile\.(mk[sd]?temp|gettempdir)"
+    r"|tempfile\.(mk[sd]?temp|gettempdir|NamedTemporaryFile|TemporaryDirectory)|time\.(process|thread)_time(_ns)?"
+    r"|sqlite3\.connect|shelve\.open"
 )
 """The names that have no harmless use in a call. Others do, as `os.path.join` and `http.HTTPStatus`."""
+_SURE_AT_IMPORT: Final = re.compile(
+    r"(os\.environ|sys\.argv)\b.*|(os\.(getenv|urandom|getp?pid|getcwd)|socket\.gethostname|platform\.node"
+    r"|getpass\.getuser|uuid\.uuid[14]|secrets\.token_\w+|datetime\.(datetime\.(utc)?now|date(time)?\.today)"
+    r"|time\.(time|monotonic|perf_counter)(_ns)?)\(\)"
+)
+"""The names and calls that make a constant differ between processes. A file may be equal at all replicas."""
+_CONVERSIONS: Final = frozenset({"int", "float", "str", "bool", "set", "frozenset", "list", "tuple", "decimal.Decimal"})
+_OUTPUT: Final = re.compile(r"print|.*\.(debug|info|warning|error|exception|critical|log)")
 _PLAIN: Final = re.compile(r"[\[{]|(collections\.)?(list|dict|set|deque|defaultdict|Counter|OrderedDict)\(")
 """The start of an expression that makes a plain collection. A library's object, such as a metric, may be changed."""
 _NOT_IN_CALLS: Final = re.compile(r"(static|class)method|__(hash|deepcopy|del)__")
@@ -100,6 +109,7 @@ MUTATORS: Final = frozenset(
 _OF_COLLECTIONS: Final = frozenset({*dir(dict), *dir(list), *dir(set)})
 _HOOKS: Final = ("__init__", "__post_init__", "__attrs_post_init__", "model_post_init")
 _FROZEN: Final = re.compile(r"\bfrozen\b(?!\W+False)|\bNamedTuple\b")
+_NOT_OUTSIDE: Final = "use a field, or a function with functools.cache for a cache"
 _A_COPY: Final = "but a value that was stored or sent is a copy"
 _ORDER: Final = ("depends on the order of a set, which differs from process to process", "use sorted(...)")
 
@@ -163,7 +173,7 @@ def _examine_class(module: Outline, cls: ast.ClassDef, listed: set[str]) -> Iter
     decorators = (home.name_of(one) for home, known in module.lineage(cls) for one in known.decorator_list)
     is_local = "quorate.local_values" in decorators
     unagreed = {one for one in titles if is_local or one.name.removeprefix("upgrade_") in fields.keys() - {one.name}}
-    certain = [one for one in titles if one.name.isidentifier() and _runs_in_calls(one)]  # no defaults of fields
+    certain = [one for one in titles if _runs_in_calls(one) and (one.name.isidentifier() or type(one) is _Constant)]
     readers: dict[Function, tuple[_Reader, list[Finding]]] = {}
     while waiting:
         home, function = waiting.pop()
@@ -176,8 +186,11 @@ def _examine_class(module: Outline, cls: ast.ClassDef, listed: set[str]) -> Iter
                 titles.setdefault(called, f"{titles[function].removesuffix(',')}, by {called.name},")
                 unagreed |= set() if is_agreed else {called}
                 waiting.append((home, called))
-    for function in certain:  # other functions are reached by a guess, or run at import
-        certain += [one for one in readers[function][0].called_by_name if one not in certain and _runs_in_calls(one)]
+    opaque = {one for one, (reader, _) in readers.items() if isinstance(one, _Constant) and not reader.is_data()}
+    certain = [one for one in certain if one not in opaque]
+    for function in certain:  # other functions are reached by a guess, or called at import
+        reached = dict.fromkeys(readers[function][0].called_by_name)
+        certain += [one for one in reached if one not in certain and one not in opaque and _runs_in_calls(one)]
     for function, (_, findings) in readers.items():
         yield from (one._replace(is_sure=one.is_sure and function in certain) for one in findings)
 
@@ -217,6 +230,8 @@ class _Reader:
         self.called_by_name: list[Function] = []
         self.listed: set[str] = set()
         """Set-valued fields whose iteration order is observable."""
+        self._shown = {id(part) for node in ast.walk(function) if _only_shows(node) for part in ast.walk(node)}
+        """Ids of the nodes that are only printed or logged."""
         self._hidden: set[int] = set()
         """Ids of the comprehensions whose order cannot affect the result."""
         self._inner: set[int] = set()
@@ -240,7 +255,11 @@ class _Reader:
     def _is_sure(self, node: ast.AST, is_local: bool) -> bool:
         match node:
             case ast.Attribute() | ast.Name():
-                return not is_local and bool(_SURE.fullmatch(self._module.name_of(node)))
+                calls = (one for one in ast.walk(self._function) if isinstance(one, ast.Call) and one.func is node)
+                name, call = self._module.name_of(node), "".join(map(ast.unparse, calls))
+                if isinstance(self._function, _Constant):
+                    return not is_local and bool(_SURE_AT_IMPORT.fullmatch(f"{name}()" if call else name))
+                return not is_local and bool(_SURE.fullmatch(name)) and ":memory:" not in call
             case ast.Global():
                 return not self._locals.isdisjoint(node.names)
             case ast.Call(func=ast.Name(id="next"), args=[first, *_]):
@@ -252,6 +271,12 @@ class _Reader:
             ):
                 return self._is_plain(changed)
         return False
+
+    def is_data(self) -> bool:
+        """Whether a constant is what it has read from the machine, and not a logger or a client made with that."""
+        nodes = list(ast.walk(self._function))
+        names = {self._module.name_of(node.func) for node in nodes if isinstance(node, ast.Call)} - {"", *_CONVERSIONS}
+        return ast.Lambda not in map(type, nodes) and all(_SURE_AT_IMPORT.fullmatch(f"{name}()") for name in names)
 
     def _is_variable(self, node: ast.expr) -> bool:
         return (found := self._definition_of(node)) is not None and isinstance(found[1], ast.Assign | ast.AnnAssign)
@@ -334,7 +359,9 @@ class _Reader:
         for part in (one for one in ast.walk(node) if isinstance(one, ast.Attribute | ast.Name)):
             match self._definition_of(part):
                 case (home, ast.Assign(value=value) | ast.AnnAssign(value=ast.expr() as value)):
-                    self.called.append((home, _as_function(value, ast.unparse(part).rpartition(".")[2])))
+                    self.called.append((home, constant := _as_function(value, ast.unparse(part).rpartition(".")[2])))
+                    if isinstance(constant, _Constant) and id(node) not in self._shown:
+                        self.called_by_name.append(constant)
         if self._is_local(node) or self._definition_of(node) is not None:
             return
         name = self._module.name_of(node)
@@ -409,7 +436,7 @@ class _Reader:
         return isinstance(root, ast.Name) and root.id in self._locals
 
     def _outside(self, name: str) -> tuple[str, str]:
-        return f"changes {name}, which is no part of the state and is lost at a restart", "use a field"
+        return f"changes {name}, which is no part of the state and is lost at a restart", _NOT_OUTSIDE
 
     def _is_set(self, node: ast.AST) -> bool:
         """Whether an expression is a set, as far as the source tells."""
@@ -427,6 +454,16 @@ class _Reader:
             case ast.Call(func=ast.Attribute(attr=name, value=value)) if name in _STILL_SETS:
                 return self._is_set(value)
         return False
+
+
+def _only_shows(node: ast.AST) -> bool:
+    """Whether a statement does nothing but print or log, perhaps on a condition."""
+    match node:
+        case ast.Expr(value=ast.Call(func=function)):
+            return bool(_OUTPUT.fullmatch(ast.unparse(function)))
+        case ast.If():
+            return all(map(_only_shows, (*node.body, *node.orelse)))
+    return False
 
 
 def _run_by_constructor(module: Outline, cls: ast.ClassDef, call: ast.Call) -> Iterator[tuple[Outline, Function]]:

@@ -53,10 +53,10 @@ class _Member(NamedTuple):
 
     def refusal(self) -> TypeError:
         value = self.value
-        if isinstance(self.cls, ModuleType):
-            return TypeError(CHANGED_VARIABLE.format(name=self.name))
         if self.is_argument:
             return TypeError(CHANGED_DEFAULT.format(name=f"{self.cls.__name__}.{self.name}"))
+        if isinstance(self.cls, ModuleType):
+            return TypeError(CHANGED_VARIABLE.format(name=self.name))
         if hasattr(type(value), "__get__"):
             text = _IS_METHOD if type(value) in (FunctionType, property, classmethod, staticmethod) else _IS_DESCRIPTOR
         elif self.name in self.fields:
@@ -135,6 +135,11 @@ class ClassValues:
         for module, name, is_assigned in self._variables:
             self._note_parts(member := _Member(module, (), name, vars(module).get(name)), seen)
             self._values += [(member, OfVariable(vars(module), name))] if is_assigned else []
+            cls = member.value
+            is_own_class = isinstance(cls, type) and cls.__module__ in self._modules
+            if is_own_class and cls not in owners and not issubclass(cls, Enum):
+                self._values.append((member, snapshot := OfClass(cls)))
+                self._note_parts(member._replace(value=tuple(snapshot.parts)), seen)
         self._watch_again()
 
     def _note_parts(self, member: _Member, seen: dict[int, Any]) -> None:

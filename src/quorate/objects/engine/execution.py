@@ -20,7 +20,7 @@ from quorate import features
 from quorate.contract.authority import Authority
 from quorate.contract.hooks import Positions
 from quorate.core.ports import Context
-from quorate.objects.call_context import FIXED_ADDRESS, LOCAL_VALUES, is_refusal
+from quorate.objects.call_context import FIXED_ADDRESS, KEPT_ADDRESS, LOCAL_VALUES, is_refusal
 from quorate.objects.containers.base import draft_of
 from quorate.objects.containers.names import Names
 from quorate.objects.coordination.lock_queues import QUEUE, QueueRow, has_queue, is_disposable
@@ -73,7 +73,6 @@ _NOT_MADE: Final = (
     "{cls} {name!r} does not exist yet, and `{field}` gets its value when it is created: first call a method "
     "without `@quorate.reads`"
 )
-_DEFAULT_REPR: Final = "a call cannot store or return the address in a default `repr`: give the class a `__repr__`"
 _DUE_MAX: Final = 1 << 62
 ROW_WORK: Final = 10_000
 BYTE_WORK: Final = 50
@@ -328,7 +327,7 @@ class Execution:
             finally:
                 self._refuse_changed_module_values(stored, owners)
         if self._has_default_repr and FIXED_ADDRESS in repr((result, self._rows.changed)):
-            raise RuntimeError(_DEFAULT_REPR)
+            raise RuntimeError(KEPT_ADDRESS)
         return result
 
     def _refuse_changed_module_values(self, stored: StoredClass, owners: codec.Owners | None) -> None:
