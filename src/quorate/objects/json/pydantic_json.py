@@ -173,8 +173,8 @@ class _Respeller(Reader):
             return self.validate(_of_record(self._make, declared), declared, value, path)
         if self._validator is None:
             return super()._dispatch(declared, value, path)
-        if type(value) is int and abs(value) >> 53 and _is_float(declared) and has_feature(features.PLAIN_RECORDS):
-            return float(Decimal(value))  # pydantic 2.11 would refuse it
+        if type(value) in (bool, int, list) and has_feature(features.PLAIN_RECORDS):
+            value = _read_alike(declared, value)
         match declared:
             case Either() | Constrained():
                 return self._alternative(alternatives(declared), value, path)
@@ -308,8 +308,12 @@ def _has_own_spelling(cls: type, value: Any) -> bool:
     return is_users or cls is bytearray or (cls is bytes and type(value) is dict)
 
 
-def _is_float(declared: Type) -> bool:
-    return [one.hint for one in without_none(declared)] == [float]
+def _read_alike(declared: Type, value: Any) -> Any:
+    """Replace a number that only some releases of pydantic accept, by one that all accept or by text that none does."""
+    hint = options[0].hint if len(options := without_none(declared)) == 1 else None
+    if hint is float and type(value) is int and abs(value) >> 53:
+        return float(Decimal(value))
+    return "" if (hint, type(value)) in ((Fraction, bool), (Decimal, list)) else value
 
 
 def _is_unknown(record: Record) -> bool:
