@@ -18,11 +18,11 @@ from quorate.errors import NoReceipt, RequestFailed
 from quorate.gateways.traffic import Traffic
 from quorate.http import openapi, problems, requests
 from quorate.http.bodies import Bodies
-from quorate.http.integers import quote_large_integers
 from quorate.http.problems import Problem
 from quorate.http.shutdown import cancel_at_shutdown
 from quorate.objects.engine.inspection import SCHEMAS
 from quorate.objects.engine.json_calls import NO_CLASSES, encode_call
+from quorate.objects.json.integers import quote_large_integers
 from quorate.objects.values import codec
 from quorate.objects.wire.calls import Returned, decode_answer
 

@@ -6,11 +6,11 @@ from typing import Any, Final
 
 import quorate
 from quorate import batteries
-from quorate.http import integers
 from quorate.http.problems import KINDS, MEDIA_TYPE
 from quorate.http.requests import EVENTS, HEADERS
 from quorate.objects.declaration.classes import class_infos_in
 from quorate.objects.engine.inspection import describe_methods
+from quorate.objects.json import integers
 from quorate.objects.json.json_schema import Schema, Schemas, add_component, object_schema
 
 _TEXT: Final = {"type": "string"}

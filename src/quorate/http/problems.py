@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any, Final
 
 from quorate import errors
-from quorate.http.integers import quote_large_integers
 from quorate.objects.engine.json_calls import describe_error
+from quorate.objects.json.integers import quote_large_integers
 from quorate.objects.wire.calls import Raised, RaisedWithFrames
 
 MEDIA_TYPE: Final = "application/problem+json"
