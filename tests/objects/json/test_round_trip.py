@@ -1,8 +1,11 @@
 """What is read as JSON and sent back is equal, or is refused. Other values come back as they went in, too."""
 
 import json
+import re
 from base64 import b64decode
 from dataclasses import dataclass
+from datetime import date
+from decimal import Decimal
 from enum import Enum, StrEnum
 from random import Random
 from typing import Annotated, Any, Generic, NamedTuple, TypedDict, TypeVar
@@ -17,6 +20,8 @@ from objects.validation.test_against_pydantic import draw_annotation
 from quorate.core.ports import Context
 from quorate.objects.engine.json_calls import encode_call
 from quorate.objects.engine.words import parse_word
+from quorate.objects.json import results
+from quorate.objects.json.integers import quote_large_integers
 from quorate.testing import LocalCluster
 from support.objects.replica import Replica, call_json
 
@@ -45,7 +50,7 @@ def desk_for(hint):
 
 def sent_back(replica, cls):
     """Load and save over JSON. Return the JSON and the refusal."""
-    read = parse_word(json.dumps(call_json(replica, cls, "load")))
+    read = parse_word(json.dumps(quote_large_integers(call_json(replica, cls, "load"))))
     return read, call_json(replica, cls, "save", value=read)
 
 
@@ -195,6 +200,72 @@ def test_a_result_that_a_converter_would_change_is_refused():
     replica, cls = desk_for(Cents)
     replica.open(cls, "a").put(Cents(1))
     assert "would change its `amount`" in call_json(replica, cls, "load")["message"]
+
+
+DAY = date(2030, 1, 31)
+
+
+class Loose(BaseModel, extra="allow"):
+    meta: dict[str, Any] = {}
+    key: int | str = 0
+    amount: Decimal | float = Decimal(0)
+    pattern: re.Pattern | None = None
+
+
+class Swapped(BaseModel):
+    a: int = Field(alias="b")
+    b: int = Field(alias="a")
+
+
+class Dated(TypedDict):
+    day: date | str
+
+
+@dataclass
+class Event:
+    when: date | str = ""
+    inside: Dated | None = None
+
+
+@pytest.mark.parametrize(
+    ("value", "inexact"),
+    [
+        *((Loose(meta={"a": one}), ["meta"]) for one in (DAY, Decimal("1.10"), 2**60, (1, 2), Colour.RED, Event())),
+        (Loose(key=2**60, amount=0.1), ["key", "amount"]),
+        (Loose(pattern=re.compile("a", re.IGNORECASE), copy=DAY), ["pattern", "copy"]),
+        (Swapped(a=1, b=2), ["a", "b"]),
+        (Event(DAY, {"day": DAY}), ["when", "inside"]),
+        (Loose(meta={"a": [1, 0.1, "2030-01-31", None]}, key="1", pattern=re.compile("a"), copy=1), None),
+        (Event("2030-01-31"), None),
+    ],
+)
+def test_a_record_that_would_come_back_different_can_be_loaded_but_not_saved(value, inexact):
+    replica, cls = desk_for(list[type(value) | Event])
+    replica.open(cls, "a").put([value])
+    (read,), refusal = sent_back(replica, cls)
+    assert (read.pop("$inexact", None), refusal and refusal["errors"][0]["place"]) == (inexact, inexact and "value[0]")
+    assert replica.open(cls, "a").load() == [value]
+    assert call_json(replica, cls, "save", value=[read]) is None
+
+
+def test_a_result_is_read_back_only_if_it_is_in_doubt_and_can_be_saved(monkeypatch):
+    @dataclass
+    class Row:
+        day: date
+        meta: dict[str, Any]
+
+    @quorate.replicated
+    class Report:
+        def add(self, row: Row) -> Row:
+            return row
+
+        def last(self) -> Event:
+            return Event(DAY)
+
+    monkeypatch.delattr(results, "_read_back")
+    replica, row = Replica(Report), {"day": "2030-01-31", "meta": {"a": [1]}}
+    assert call_json(replica, Report, "add", row=row) == row
+    assert call_json(replica, Report, "last") == {"when": "2030-01-31", "inside": None}
 
 
 class Decoded(BaseModel):

@@ -116,15 +116,15 @@ class Planner:
         ("parse", {"from": [0]}, "Route.from", "invalid"),
         ("plan", {"stops": 5}, "route.stops", "invalid"),
         ("plan", {"share": "1/0"}, "route", "invalid"),
-        ("plan", {"price": [0, [1], 0]}, "route.price", "invalid"),
-        ("plan", {"share": True}, "route", "invalid"),
+        ("plan", {"price": [0, [1], 0]}, "route.price", None),
+        ("plan", {"share": True}, "route.share", None),
         ("plan", {"price": "1e30"}, "route", "invalid"),
         ("plan", {"price": "1.05"}, "route.price", "multiple_of"),
     ],
 )
 def test_a_refusal_names_no_place_on_which_releases_disagree(method, route, place, kind):
     errors = call_json(Replica(Planner), Planner, method, route=route)["errors"]
-    assert [(one["place"], one["type"]) for one in errors] == [(place, kind)]
+    assert [(one["place"], one.get("type")) for one in errors] == [(place, kind)]
 
 
 @pytest.mark.full

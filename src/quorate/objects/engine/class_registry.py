@@ -10,7 +10,7 @@ from typing import Any, Final
 from quorate import features
 from quorate.errors import NotReady
 from quorate.objects.call_context import LOCAL_VALUES
-from quorate.objects.declaration.annotated import all_annotations, classes_named_in, parameter_annotations
+from quorate.objects.declaration.annotated import all_annotations, classes_named_in
 from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.determinism.agreed_values import PATCHES
@@ -19,7 +19,6 @@ from quorate.objects.determinism.own_modules import guard_modules
 from quorate.objects.engine.class_values import ClassValues
 from quorate.objects.engine.declarations import pydantic_types_in, records_within
 from quorate.objects.engine.permissions import checks_of, kept_by, shortcuts_of
-from quorate.objects.json.serializers import may_be_changed
 from quorate.objects.schema.conversions import Stage
 from quorate.objects.schema.migrations import Catalogue, Declared, Migration, history_of_battery
 from quorate.objects.storage.stored import StoredClass
@@ -162,10 +161,11 @@ class ClassRegistry:
         return found
 
     @cached_property
-    def read_again(self) -> frozenset[type]:
-        """The classes of records that a client may send back, and whose own code may then change them."""
-        hints = (hint for stored in self.classes.values() for hint in parameter_annotations(stored.info).values())
-        return frozenset(filter(may_be_changed, set().union(*map(records_within, hints))))
+    def savable(self) -> frozenset[type]:
+        """The classes of the records that a client can pass to a method that writes."""
+        methods = (one for stored in self.classes.values() for one in stored.info.methods.values())
+        hints = (hint for one in methods if not one.only_reads for hint in one.annotations.values())
+        return frozenset().union(*map(records_within, hints))
 
     def agree_on_time(self, infos: _ClassInfos) -> None:
         """Let pydantic's types for dates use the agreed time in these classes. It cannot be undone."""

@@ -22,7 +22,8 @@ from quorate.objects.engine.words import WORDS, bound_words
 from quorate.objects.json.from_json import PLACE, from_json
 from quorate.objects.json.pydantic_json import validate_json
 from quorate.objects.json.query import query_value, when_omitted
-from quorate.objects.json.serializers import serialize, serializers_in, write_json
+from quorate.objects.json.results import write_json
+from quorate.objects.json.serializers import serialize, serializers_in
 from quorate.objects.rows import encode
 from quorate.objects.validation.validators import Validator
 from quorate.objects.values import codec
@@ -155,7 +156,7 @@ class JsonMethod(Method):
             write = self._without_lost_fields(partial(codec.write, scope=(classes := CollectingScope())))
             written = self.write_result(result, write)
             if self._serializer is None:
-                return write_json(written, self.returns, classes, self._registry.read_again)
+                return write_json(written, self.returns, classes, self._registry.savable)
             return serialize(
                 self._serializer, codec.read(written, Scope(classes.classes.values())), self._serializer.hint
             )

@@ -47,6 +47,8 @@ from quorate.objects.values.texts import MASK, parser_of
 
 PLACE: Final = "__quorate_place__"
 """The attribute of an exception with the path of the refused value, and the cause if the message has more than that."""
+INEXACT: Final = "$inexact"
+"""The member of a result's object that names the fields which would be read back as other values."""
 _BASE64: Final = re.compile("[A-Za-z0-9+/]*={0,2}")
 _DEPTH_MAX: Final = 100
 _DIGITS_MAX: Final = 1300
@@ -105,9 +107,8 @@ class Reader:
             raise ValueError(f"an argument is nested more than {_DEPTH_MAX} deep")
         if type(declared) is Record and has_feature(features.PLAIN_RECORDS):
             declared = with_bounds(declared)
-        if type(value) is str and value == MASK and _may_be_secret(declared) and has_feature(features.PLAIN_RECORDS):
-            # No TypeMismatch, after which a union would take them as text.
-            refusal = ValueError(f"the stars at `{path}` may only stand for a secret: send the secret itself")
+        if (loss := _loss_by(declared, value, path)) and has_feature(features.PLAIN_RECORDS):
+            refusal = ValueError(loss)  # no TypeMismatch, after which a union would try its other types
             vars(refusal)[PLACE] = path, None
             raise refusal
         self._depth += 1
@@ -228,9 +229,16 @@ class Reader:
         return self.convert(record.fields.get(name, ANY), value, path)
 
 
-def _may_be_secret(declared: Type) -> bool:
-    """Pydantic's own types, such as `SecretStr`, count as `Any` too."""
-    return any(one.hint is Any for one in alternatives(declared))
+def _loss_by(declared: Type, value: Any, path: str) -> str:
+    """Why a part of a result must not be sent back, or "". Pydantic's types, such as `SecretStr`, count as `Any`."""
+    if type(value) is str and value == MASK and any(one.hint is Any for one in alternatives(declared)):
+        return f"the stars at `{path}` may only stand for a secret: send the secret itself"
+    if type(value) is dict and INEXACT in value:
+        return (
+            f"the fields that `{path}.{INEXACT}` names would come back as other values, such as text for a date: "
+            "annotate each with its one type, or remove that member to accept the change"
+        )
+    return ""
 
 
 def _aliases(record: Record) -> abc.Mapping[str, str | None]:

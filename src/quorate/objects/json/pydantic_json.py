@@ -174,7 +174,7 @@ class _Respeller(Reader):
         if self._validator is None:
             return super()._dispatch(declared, value, path)
         if type(value) in (bool, int, list) and has_feature(features.PLAIN_RECORDS):
-            value = _read_alike(declared, value)
+            value = _read_alike(declared, value, path)
         match declared:
             case Either() | Constrained():
                 return self._alternative(alternatives(declared), value, path)
@@ -308,12 +308,12 @@ def _has_own_spelling(cls: type, value: Any) -> bool:
     return is_users or cls is bytearray or (cls is bytes and type(value) is dict)
 
 
-def _read_alike(declared: Type, value: Any) -> Any:
-    """Replace a number that only some releases of pydantic accept, by one that all accept or by text that none does."""
+def _read_alike(declared: Type, value: Any, path: str) -> Any:
+    """Decide on a number that only some releases of pydantic accept."""
     hint = options[0].hint if len(options := without_none(declared)) == 1 else None
-    if hint is float and type(value) is int and abs(value) >> 53:
-        return float(Decimal(value))
-    return "" if (hint, type(value)) in ((Fraction, bool), (Decimal, list)) else value
+    if (hint, type(value)) in ((Fraction, bool), (Decimal, list)):
+        raise TypeMismatch(f"Expected a valid `{options[0].name}`", path)
+    return float(Decimal(value)) if hint is float and type(value) is int and abs(value) >> 53 else value
 
 
 def _is_unknown(record: Record) -> bool:

@@ -1,7 +1,6 @@
-"""Writes the JSON of results so that it can be sent back.
+"""Lets pydantic write the JSON of what has a serializer, as its validators expect that form.
 
-Pydantic writes what has a serializer, as its validators expect that form. It does not write the rest: it would fail on
-binary data, drop `$type`, and list sets in the order of their hashes.
+It does not write the rest: it would fail on binary data, drop `$type`, and list sets in the order of their hashes.
 """
 
 from __future__ import annotations
@@ -10,11 +9,8 @@ from collections.abc import Collection, Iterable, Mapping, Set
 from functools import cache
 from typing import Annotated, Any, Final, get_args, get_origin
 
-from quorate.objects.json.pydantic_json import validate_json
-from quorate.objects.validation.record_checks import has_own_checks
 from quorate.objects.validation.repetition import repeating
 from quorate.objects.validation.validators import Depth, Validator, checks_in, has_own_settings
-from quorate.objects.values import codec
 from quorate.objects.values.annotations import (
     excluded_fields,
     field_hints,
@@ -24,9 +20,7 @@ from quorate.objects.values.annotations import (
     notes_of,
 )
 from quorate.objects.values.display import as_json_value, set_order
-from quorate.objects.values.hints import Record, Type
 from quorate.objects.values.records import config_of, is_root_model, namespace_of
-from quorate.objects.values.scopes import CollectingScope, Scope
 
 AS_TEXT: Final = ("EncodedBytes", "EncodedStr", "Json")
 """Pydantic's own serializers, all of which write a string."""
@@ -117,7 +111,8 @@ def _with_sorted_sets(value: Any, dumped: Any) -> Any:
     return dict(zip(dumped, map(_with_sorted_sets, parts, dumped.values()), strict=True))
 
 
-def _serialized_record(record: Any, cls: type, shown: dict[str, Any]) -> Any:
+def serialize_record(record: Any, cls: type, shown: dict[str, Any]) -> Any:
+    """Replace the `serialized_fields` in the JSON that is *shown* of a record."""
     names, is_pydantics = serialized_fields(cls), is_pydantic_class(cls) or has_own_settings(cls)
     if is_root_model(cls):
         return {"root": serialize(_of_class(cls), record)}
@@ -137,43 +132,7 @@ def _without(shown: dict[str, Any], name: str) -> dict[str, Any]:
     return {other: one for other, one in shown.items() if other != name}
 
 
-def may_be_changed(cls: type) -> bool:
-    """Whether the code of a class may turn its own JSON into another value. The user's serializers answer for that."""
-    inside = list(hints_within(cls, is_deep=True))
-    has_users = any(
-        set(serializers_in(one)) - {*AS_TEXT} or (isinstance(one, type) and _decorated(one)) for one in inside
-    )
-    has_converters = any(one.converter for one in getattr(cls, "__attrs_attrs__", ()))
-    return (has_own_checks(cls) or has_converters) and not has_users
-
-
-def write_json(written: bytes, declared: Type, classes: CollectingScope, read_again: Collection[type]) -> Any:
-    """Convert an encoded result with these *classes*. Raises TypeError if a record of a class in *read_again* would be
-    accepted as an argument, and yet be another one."""
-    scope = cache(lambda: Scope(classes.classes.values()))
-
-    def finish(stand_in: Any, record: Record, shown: dict[str, Any]) -> Any:
-        if serialized_fields(record.cls):
-            shown = _serialized_record(codec.read(codec.write(stand_in), scope()), record.cls, shown)
-        if record.cls in read_again:
-            _refuse_changed(record, shown)
-        return shown
-
-    value = codec.read(written, Scope())
-    return as_json_value(value, declared, may_abridge=False, classes=classes.classes, finish=finish)
-
-
-def _refuse_changed(record: Record, shown: dict[str, Any]) -> None:
-    try:
-        with repeating():
-            made = validate_json(Validator, None, record, shown, record.name)
-            again = write_json(codec.write(made, classes := CollectingScope()), record, classes, ())
-    except MemoryError:
-        raise
-    except Exception:  # noqa: BLE001 - then it is refused when it is sent back
-        return
-    for name in (name for name, one in shown.items() if again.get(name) != one):
-        raise TypeError(
-            f"the checks of a {record.name} would change its `{name}` if this JSON were sent back: give that field a "
-            "serializer, let them accept what they have made, or return another class"
-        )
+def has_users_serializers(cls: type) -> bool:
+    """Whether the user's code writes any part of a record's JSON."""
+    inside = hints_within(cls, is_deep=True)
+    return any(set(serializers_in(one)) - {*AS_TEXT} or (isinstance(one, type) and _decorated(one)) for one in inside)
