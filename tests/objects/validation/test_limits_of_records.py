@@ -3,12 +3,15 @@
 from dataclasses import dataclass, field
 from decimal import Decimal
 from enum import Enum
+from typing import Generic, TypeVar
 
 import pydantic
 import pytest
 from pydantic import BaseModel, Field, InstanceOf, PositiveInt
+from typing_extensions import TypeAliasType
 
 import quorate
+from quorate.errors import ConfigurationError
 from quorate.objects.declaration.classes import class_info
 from quorate.objects.engine.declarations import lost_checks
 from quorate.testing import LocalCluster
@@ -85,6 +88,7 @@ def shelf_for(hint):
         (Parcel, Parcel(inner={"inner": {}}), "abc", "abcd"),
         (Load, Load(inner={"value": 1}), 2, 0),
         (Password, Password(value="a"), "b", "x"),
+        (Price, Price(), Decimal(1), Decimal("NaN")),
         (InstanceOf[Count], Count(), 1, -1),
     ],
 )
@@ -102,6 +106,46 @@ def test_a_float_may_be_the_default_of_a_decimal():
     shelf.put(Price())
     with pytest.raises(TypeError, match="declared as a Decimal"):
         shelf.change(0.5)
+
+
+Item = TypeVar("Item")
+Quoted = TypeAliasType("Quoted", "PositiveInt | list[Quoted]")
+Nested = TypeAliasType("Nested", PositiveInt | list["Nested"])
+
+
+@dataclass
+class Box(Generic[Item]):
+    value: Item
+
+
+class Crate(Box[PositiveInt]):
+    pass
+
+
+@pytest.mark.parametrize(("hint", "place"), [(Crate, "Crate.value"), (list[Quoted], "Shelf.record")])
+def test_a_limit_that_replicas_would_not_see_is_refused_by_name(hint, place):
+    with pytest.raises(ConfigurationError, match=f"{place} cannot be enforced"):
+        shelf_for(hint)
+
+
+def test_a_recursive_alias_keeps_its_limits():
+    shelf = shelf_for(list[Nested])
+    shelf.put([[[1]]])
+    with pytest.raises(pydantic.ValidationError):
+        shelf.put([[[-1]]])
+
+
+def test_a_limit_in_the_type_argument_of_a_battery_is_refused():
+    @quorate.replicated
+    class Jobs(quorate.Queue[PositiveInt]):
+        pass
+
+    with pytest.raises(ConfigurationError, match=r"Jobs.put\(item\) cannot be enforced"):
+        LocalCluster().open(Jobs, "a")
+    with pytest.raises(TypeError, match="type argument of Queue cannot be enforced"):
+        LocalCluster().open(quorate.Queue[PositiveInt], "a")
+    for hint in (pydantic.HttpUrl, pydantic.JsonValue, Count):
+        assert not LocalCluster().open(quorate.Queue[hint], "a")
 
 
 def test_an_upgrade_asks_for_no_change_to_the_classes_of_quorate():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterator, Mapping
-from typing import Any, get_args, get_origin
+from typing import Any, TypeVar, get_args, get_origin
 
 import msgspec
 
@@ -16,7 +16,7 @@ from quorate.objects.declaration.annotated import (
 )
 from quorate.objects.declaration.classes import ClassInfo, is_replicated
 from quorate.objects.validation.constraints import classes_within
-from quorate.objects.validation.record_checks import check_of, has_own_checks
+from quorate.objects.validation.record_checks import check_of, has_own_checks, limits_values
 from quorate.objects.validation.validators import (
     Validator,
     is_always_revalidated,
@@ -36,7 +36,7 @@ from quorate.objects.values.codec import ATOMS
 from quorate.objects.values.forms import FORMS
 from quorate.objects.values.hints import Scalar, classes_of, type_of
 from quorate.objects.values.instances import layout_of
-from quorate.objects.values.records import input_names, is_model
+from quorate.objects.values.records import input_names, is_model, resolved
 from quorate.objects.values.scopes import Scope
 from quorate.objects.values.texts import is_text_class, parser_of
 
@@ -60,9 +60,6 @@ def unenforceable(infos: Mapping[str, ClassInfo]) -> list[str]:
 def _unenforceable(info: ClassInfo) -> Iterator[str]:
     stored = stored_annotations(info)
     for title, hint in (places := stored | parameter_annotations(info)).items():
-        for one in hints_within(hint, is_deep=True):
-            if any(map(is_of_pydantic_1, (one, *get_args(one)[1:]))):
-                yield f"the annotation of {title} cannot be enforced, as it uses `pydantic.v1`: use pydantic 2"
         for cls in records_within(hint, skips=title not in stored):
             check = check_of(cls)
             if check is not None and check.is_unrepeatable and (title not in stored or is_always_revalidated(cls)):
@@ -70,13 +67,36 @@ def _unenforceable(info: ClassInfo) -> Iterator[str]:
                     f"the checks of a {cls.__name__} in {title} cannot be repeated, as its `InitVar` does not travel: "
                     "make that a field, let a class method take it, or use `SkipValidation`"
                 )
-    validators = [Validator(hint, title) for title, hint in places.items()]
+    found = [(info.cls, Validator(hint, title)) for title, hint in places.items()]
     for cls in {cls for hint in places.values() for cls in records_within(hint, skips=False)}:
         config, hints = settings_for_limits(cls), field_hints(cls).items()
-        validators += (Validator(hint, f"{cls.__name__}.{name}", config=config) for name, hint in hints)
-    for validator in validators:
-        if declares_check(validator.hint) and (problem := validator.problem):
-            yield f"the annotation of {validator.title} cannot be enforced, as {problem}"
+        found += ((cls, Validator(hint, f"{cls.__name__}.{name}", config=config)) for name, hint in hints)
+    for owner, one in found:
+        if problem := _unseen_check(owner, one.hint) or (declares_check(one.hint) and one.problem):
+            yield f"the annotation of {one.title} cannot be enforced, as {problem}"
+
+
+def _unseen_check(owner: type, hint: Any) -> str:
+    """Why an annotation in the class *owner* has a check that replicas would not see, or ""."""
+    for one in hints_within(hint):
+        if any(map(is_of_pydantic_1, (one, *get_args(one)[1:]))):
+            return "it uses `pydantic.v1`: use pydantic 2"
+        if isinstance(one, TypeVar) and one in _limited_variables(owner):
+            return "its limits are in a base's type argument: give the plain type, and annotate it in the subclass"
+        is_unchecked_alias = type(one).__name__ == "TypeAliasType" and not declares_check(one)
+        if is_unchecked_alias and limits_values(resolved(one.__value__, one.__module__)):
+            return f"the limits of `{one.__name__}` are in quotes: quote only its own name"
+    return ""
+
+
+def _limited_variables(cls: type) -> list[Any]:
+    """The type variables that a class binds to an annotation with limits, as in `class Jobs(Queue[PositiveInt])`."""
+    found: list[Any] = []
+    for base in (base for one in cls.__mro__ for base in vars(one).get("__orig_bases__", ())):
+        for variable, hint in zip(getattr(get_origin(base), "__parameters__", ()), get_args(base), strict=False):
+            if limits_values(hint) or any(one in found for one in hints_within(hint)):
+                found.append(variable)
+    return found
 
 
 def records_within(hint: Any, *, skips: bool = False) -> set[type]:

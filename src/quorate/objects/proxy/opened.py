@@ -24,6 +24,7 @@ from quorate.objects.declaration.classes import ClassInfo, class_info, with_thei
 from quorate.objects.declaration.methods import Method
 from quorate.objects.proxy.idempotency import current_key, key_for, with_key
 from quorate.objects.proxy.stubs import Stub
+from quorate.objects.validation.record_checks import limits_values
 from quorate.objects.values import codec
 from quorate.objects.values.descriptors import Unreadable
 from quorate.objects.values.hints import classes_of, type_of
@@ -337,6 +338,8 @@ def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], ClassI
     Its methods and properties call the cluster, and its fields raise AttributeError. *types* are the type arguments,
     such as `str` in `quorate.Queue[str]`.
     """
+    if any(map(limits_values, types)):
+        raise TypeError(f"the limits in the type argument of {cls.__name__} cannot be enforced: give the plain type")
     info = class_info(cls)
     given = dict(zip(getattr(cls, "__parameters__", ()), map(type_of, types), strict=False))
     scope = OpenScope([*with_their_fields(classes_of(given.values())), *info.classes]) if given else info.scope

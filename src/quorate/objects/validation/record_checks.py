@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from decimal import Decimal
 from functools import cache, cached_property, partial
 from importlib import import_module
-from types import SimpleNamespace
-from typing import Any, Final, get_args, get_origin, get_type_hints
+from typing import Any, Final, get_args, get_origin
 
 from quorate.objects.validation.validators import (
     Depth,
@@ -42,7 +41,9 @@ from quorate.objects.values.records import (
     is_model,
     is_root_model,
     post_init_of,
+    resolved,
 )
+from quorate.objects.values.texts import is_text_class
 from quorate.objects.values.validation_errors import validate
 
 _REFUSALS: Final = (ValueError, TypeError, AttributeError, ArithmeticError)
@@ -63,7 +64,7 @@ class Constraint:
         self._may_convert: Final = is_limits and not any(map(is_pydantic_type, checks))
         """Conversions such as `to_lower` are no limits. But only pydantic can tell that a text is no `HttpUrl`."""
         parts = (one for one in hints_within(validator.hint) if notes_of(one) and get_args(get_args(one)[0]))
-        self.hides_errors: Final = any(_name(note) != "FieldInfo" for one in parts for note in notes_of(one))
+        self.hides_errors: Final = any(type(note).__name__ != "FieldInfo" for one in parts for note in notes_of(one))
         """Whether a collection has a check of its own, which pydantic skips if an item is wrong."""
 
     @cached_property
@@ -97,10 +98,6 @@ class Constraint:
                 if are_equal(self._validate(validator.dump(copy(value), exclude_unset=True)), value):
                     return
             raise
-
-
-def _name(note: Any) -> str:
-    return type(note).__name__
 
 
 def are_equal(made: Any, value: Any) -> bool:
@@ -137,7 +134,8 @@ class RecordCheck:
         is_limited = is_limited_by(config, hint)
         if is_pydantic_class(cls):  # its constructor runs the other checks
             is_passed_on = any(inherited_limits(one, config) for one in records_named_in(hint))
-            if is_limited or is_passed_on or any(map(is_limit, checks_in(hint))):
+            is_finite = Decimal in hints_within(hint)  # unless it says otherwise
+            if is_limited or is_passed_on or is_finite or any(map(is_limit, checks_in(hint))):
                 return Constraint(Validator(hint, title, Depth.LIMITS, config), default, is_limits=True)
         elif is_limited or declares_check(hint):
             return Constraint(Validator(hint, title, Depth.OUTSIDE_RECORDS, config), default)
@@ -226,9 +224,7 @@ def _other_hints(layout: Layout) -> dict[str, Any]:
             if get_origin(base) is layout.base:
                 return {_CONTENTS: base}
         if is_model(cls) and not cls.__module__.startswith("pydantic.") and EXTRA in (own := annotations_of(cls)):
-            holder = SimpleNamespace(__annotations__={EXTRA: own[EXTRA]})
-            with suppress(NameError, KeyError):
-                return get_type_hints(holder, vars(sys.modules[cls.__module__]), include_extras=True)
+            return {EXTRA: resolved(own[EXTRA], cls.__module__)}
     return {}
 
 
@@ -255,7 +251,13 @@ def has_own_checks(cls: Any) -> bool:
     return bool(post_init_of(cls)) or any(one.validator for one in getattr(cls, "__attrs_attrs__", ()))
 
 
+def limits_values(hint: Any) -> bool:
+    """Whether an annotation says more than its classes, outside of its records."""
+    return any(not _is_for_json(one) and not (isinstance(one, type) and is_text_class(one)) for one in checks_in(hint))
+
+
 def _is_for_json(check: Any) -> bool:
     cls = check if isinstance(check, type) else type(check)
     is_for_output = cls.__module__ in ("pydantic.functional_serializers", "pydantic.json_schema")
-    return is_for_output or cls.__name__ in ("Discriminator", "Tag", "Json", "EncodedBytes", "EncodedStr")
+    names = ("Discriminator", "Tag", "Json", "EncodedBytes", "EncodedStr", "_AllowAnyJson")
+    return is_for_output or cls.__name__ in names

@@ -6,8 +6,10 @@ import dataclasses
 import inspect
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from copy import deepcopy
 from functools import partial
+from types import SimpleNamespace
 from typing import Annotated, Any, Final, get_type_hints
 from weakref import WeakKeyDictionary
 
@@ -93,6 +95,14 @@ def field_annotations(cls: type[Any]) -> dict[str, Any]:
         return get_type_hints(cls, localns={cls.__name__: cls}, include_extras=True)
     except (NameError, TypeError):  # as for names that only a type checker imports
         return {}
+
+
+def resolved(hint: Any, module: str) -> Any:
+    """Evaluate what an annotation in this module has in quotes. It is `Any` if that fails."""
+    holder = SimpleNamespace(__annotations__={"hint": hint})
+    with suppress(NameError, KeyError, SyntaxError, TypeError):
+        return get_type_hints(holder, vars(sys.modules[module]), {}, include_extras=True)["hint"]
+    return Any
 
 
 def is_constant(make: Any) -> bool:
