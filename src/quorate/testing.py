@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from copy import copy
 from datetime import UTC, datetime, timedelta
-from functools import cache
+from functools import cache, lru_cache
 from hashlib import sha256
 from pathlib import Path
 from types import ModuleType
@@ -44,7 +44,7 @@ from quorate.messages.codec import encode
 from quorate.messages.members import Member
 from quorate.messages.protocol import Request
 from quorate.objects.code.sources import named_files_of
-from quorate.objects.declaration.classes import class_info, class_infos_in
+from quorate.objects.declaration.classes import CLASSES_KEPT, ClassInfo, class_info, class_infos_in
 from quorate.objects.declaration.methods import finish
 from quorate.objects.determinism.agreed_values import PATCHES
 from quorate.objects.determinism.environment import environment
@@ -99,15 +99,24 @@ def _mistakes_in(file: Path) -> list[Finding]:
     return mistakes_in(named_files_of(file))
 
 
+@lru_cache(CLASSES_KEPT)
+def _validate(module: str, *found: ClassInfo) -> list[str]:
+    """Raise ConfigurationError if replicas would refuse these classes. Return their warnings."""
+    service_of(module, infos := {info.full_name: info for info in found})
+    if problems := unenforceable(infos):
+        raise ConfigurationError("; ".join(problems))
+    return unsupported_annotations(infos)
+
+
 class _Service(ObjectsService):
     """An objects service to which classes are added as the test opens them."""
+
+    has_fast_path = False  # it may start a call twice, and mocks count
 
     def __init__(self) -> None:
         self._classes: dict[type, None] = {}
         self._files: list[Path] = []
         super().__init__({})
-        # a fast path may start a call twice, and mocks count
-        self.execute = self.slow_path  # type: ignore[method-assign]
         self.learn(batteries)
 
     def learn(self, source: type | ModuleType) -> None:
@@ -118,11 +127,9 @@ class _Service(ObjectsService):
         own = [] if isinstance(source, ModuleType) else [class_info(source)]
         found = [*class_infos_in(getattr(module, "__dict__", {})).values(), *own]
         classes = self._classes | dict.fromkeys(info.cls for info in found)
-        service_of(getattr(module, "__name__", ""), {info.full_name: info for info in found})  # validates the classes
-        if problems := unenforceable({info.full_name: info for info in found}):
-            raise ConfigurationError("; ".join(problems))
+        warnings = _validate(getattr(module, "__name__", ""), *found)
         self._classes = classes
-        for problem in unsupported_annotations({info.full_name: info for info in found}):
+        for problem in warnings:
             warn(problem, stacklevel=1)
         infos = class_infos_in({str(number): cls for number, cls in enumerate(classes)})
         files = {info.names.get("__file__") or "" for info in infos.values() if not info.is_battery}

@@ -82,6 +82,8 @@ def _replay(infos: dict[str, ClassInfo], steps: Iterable[Step], authority: Autho
 class _Twice(ObjectsService):
     """A service that runs each operation and timer twice, first as a dry run, and records any differences."""
 
+    has_fast_path = False
+
     def __init__(self, infos: dict[str, ClassInfo], authority: Authority) -> None:
         super().__init__(infos)
         self.authority = authority

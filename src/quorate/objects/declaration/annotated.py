@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator
+from functools import lru_cache
 from typing import Any, get_args, get_origin
 
-from quorate.objects.declaration.classes import ClassInfo
+from quorate.objects.declaration.classes import CLASSES_KEPT, ClassInfo
 from quorate.objects.validation.releases import release_problem
 from quorate.objects.values.annotations import hints_within, involves_pydantic, with_default
 
@@ -41,10 +41,11 @@ def all_annotations(info: ClassInfo) -> dict[str, Any]:
     return stored_annotations(info) | parameter_annotations(info) | results
 
 
-def classes_named_in(info: ClassInfo) -> Iterator[type]:
+@lru_cache(CLASSES_KEPT)
+def classes_named_in(info: ClassInfo) -> tuple[type, ...]:
     """All classes in those annotations, also behind the bound of a type variable."""
     parts = (one for hint in all_annotations(info).values() for one in hints_within(hint, is_deep=True))
-    return (cls for one in parts if isinstance(cls := get_origin(one) or one, type))
+    return tuple(cls for one in parts if isinstance(cls := get_origin(one) or one, type))
 
 
 def require_pydantic(info: ClassInfo) -> None:

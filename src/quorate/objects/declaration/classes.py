@@ -74,6 +74,8 @@ _OUTLASTS: Final = "outlasts its object"
 Token = Annotated[int, _OUTLASTS]
 """A monotonic `int` field: a new object starts with the highest value that a deleted one had."""
 
+CLASSES_KEPT: Final = 512
+"""The size of caches that analyse a class. Each test with the fixture serves all classes of a module anew."""
 SPECIAL_METHODS: Final = frozenset(
     f"__{name}__" for name in ("bool", "call", "contains", "delitem", "getitem", "iter", "len", "setitem")
 )

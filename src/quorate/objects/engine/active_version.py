@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import lru_cache
 from typing import Any, Final
 
 from quorate import features
@@ -13,7 +14,7 @@ from quorate.errors import NotReady
 from quorate.objects.code.versions import Versions
 from quorate.objects.coordination.leases import ABANDONED
 from quorate.objects.declaration.builtin_methods import VERSION, arguments_of_service
-from quorate.objects.declaration.classes import ClassInfo
+from quorate.objects.declaration.classes import CLASSES_KEPT, ClassInfo
 from quorate.objects.determinism.environment import set_portable
 from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.losses import losses_of_upgrade
@@ -30,6 +31,12 @@ VERSION_KEY: Final = b"\0version"
 """Table key of the active code version."""
 TOKEN_FLOOR_KEY: Final = b"\0tokens"
 """Table key of the lower bound for new fencing tokens. Only a restore writes it."""
+
+
+@lru_cache(CLASSES_KEPT)
+def _first_catalogue(infos: tuple[tuple[str, ClassInfo], ...], state_format: int) -> bytes:
+    """The catalogue of classes without versions in an empty state, with which each test of the fixture begins."""
+    return write_catalogue(updated(Catalogue(), dict(infos), "", state_format)[0])
 
 
 class ActiveVersion:
@@ -104,7 +111,9 @@ class ActiveVersion:
         """Return the active version's classes. If the catalogue is outdated, write the new one to *rows*."""
         row = rows.get(CATALOGUE)
         catalogue = Catalogue(lenient=self._version_of_format_2()) if row is None else read_catalogue(row)
-        if self.version is None or catalogue.version != self.version:
+        if self.version is None and catalogue == Catalogue():
+            catalogue = read_catalogue(_first_catalogue(tuple(self.class_infos.items()), state_format))
+        elif self.version is None or catalogue.version != self.version:
             catalogue, _ = updated(catalogue, self.class_infos, self.version or "", state_format)
         written = write_catalogue(catalogue)
         if written != row and catalogue.classes:

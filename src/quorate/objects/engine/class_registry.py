@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from functools import cache, cached_property
+from functools import cache, cached_property, lru_cache
 from typing import Any, Final
 
 from quorate import features
 from quorate.errors import NotReady
 from quorate.objects.call_context import LOCAL_VALUES
 from quorate.objects.declaration.annotated import all_annotations, classes_named_in
-from quorate.objects.declaration.classes import ClassInfo
+from quorate.objects.declaration.classes import CLASSES_KEPT, ClassInfo
 from quorate.objects.declaration.enforcement import Enforcement
 from quorate.objects.determinism.agreed_values import PATCHES
 from quorate.objects.determinism.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
@@ -39,6 +39,12 @@ def _packages_of(infos: Mapping[str, ClassInfo]) -> frozenset[str]:
     """The top-level packages of the user's classes and of their modules, and Quorate's."""
     names = [name for info in infos.values() for name in (info.module, *info.sources)]
     return frozenset(name.replace("/", ".").partition(".")[0] for name in ("quorate", *names))
+
+
+@lru_cache(CLASSES_KEPT)
+def _agree_on_time(*infos: ClassInfo) -> None:
+    hints = (hint for info in infos for hint in (*all_annotations(info).values(), *info.classes))
+    agree_on_time({id(hint): hint for hint in hints}.values())  # the classes of one module all list its records
 
 
 class ClassRegistry:
@@ -169,8 +175,8 @@ class ClassRegistry:
 
     def agree_on_time(self, infos: _ClassInfos) -> None:
         """Let pydantic's types for dates use the agreed time in these classes. It cannot be undone."""
-        for info in (info for info in infos.values() if self.has_plain_records and not info.is_battery):
-            agree_on_time((*all_annotations(info).values(), *info.classes))
+        if self.has_plain_records:
+            _agree_on_time(*(info for info in infos.values() if not info.is_battery))
 
     def begin_call(self) -> None:
         """Prepare the process for running users' code."""

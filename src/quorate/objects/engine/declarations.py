@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from typing import Any, TypeVar, get_args, get_origin
 
 import msgspec
@@ -14,7 +15,7 @@ from quorate.objects.declaration.annotated import (
     parameter_annotations,
     stored_annotations,
 )
-from quorate.objects.declaration.classes import ClassInfo, is_replicated
+from quorate.objects.declaration.classes import CLASSES_KEPT, ClassInfo, is_replicated
 from quorate.objects.validation.constraints import classes_within
 from quorate.objects.validation.record_checks import check_of, has_own_checks, limits_values
 from quorate.objects.validation.validators import (
@@ -134,11 +135,13 @@ def _line_for(cls: type) -> str:
     return f"write above its class: @pydantic.with_config({settings})"
 
 
-def pydantic_types_in(info: ClassInfo) -> Iterator[type]:
+@lru_cache(CLASSES_KEPT)
+def pydantic_types_in(info: ClassInfo) -> tuple[type, ...]:
     """The classes such as `ByteSize` in annotations, which a module can name without importing them."""
     records = (cls for cls in info.classes if (layout := layout_of(cls)) is not None and layout.fields)
     hints = (*(hint for _, hint in _places(info)), *(hint for cls in records for hint in field_hints(cls).values()))
-    return (one for hint in hints for one in hints_within(hint) if isinstance(one, type) and is_pydantic_type(one))
+    parts = (one for hint in hints for one in hints_within(hint))
+    return tuple(one for one in parts if isinstance(one, type) and is_pydantic_type(one))
 
 
 def _places(info: ClassInfo) -> Iterator[tuple[str, Any]]:

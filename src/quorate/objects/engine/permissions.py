@@ -5,13 +5,14 @@ from __future__ import annotations
 import ast
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import lru_cache
 from typing import Any, Final, Literal, TypeVar, get_args, get_origin
 
 from quorate.objects.coordination.deliveries import GIVE_BACK
 from quorate.objects.coordination.lock_queues import WAIT
 from quorate.objects.declaration.classes import class_info
 from quorate.objects.declaration.methods import Method, served_parameters
-from quorate.objects.determinism.outline import tree_of
+from quorate.objects.determinism.outline import SOURCES_KEPT, tree_of
 
 _Class = TypeVar("_Class")
 _Check = TypeVar("_Check", bound=Callable[[Any], bool])
@@ -75,12 +76,16 @@ def checks_of(cls: type, operation: BuiltIn) -> list[Method]:
 
 def names_caller(sources: Iterable[bytes]) -> bool:
     """Whether one of these modules has the identifier `caller` or `caller_owner`. Comments and text do not count."""
-    for source in sources:
-        with suppress(SyntaxError, ValueError):  # a file that is never imported
-            for node in ast.walk(tree_of(source)):
-                match node:
-                    case ast.Name(id=name) | ast.Attribute(attr=name) | ast.alias(name=name) if name in _CALLER_NAMES:
-                        return True
+    return any(map(_names_caller, sources))
+
+
+@lru_cache(SOURCES_KEPT)
+def _names_caller(source: bytes) -> bool:
+    with suppress(SyntaxError, ValueError):  # a file that is never imported
+        for node in ast.walk(tree_of(source)):
+            match node:
+                case ast.Name(id=name) | ast.Attribute(attr=name) | ast.alias(name=name) if name in _CALLER_NAMES:
+                    return True
     return False
 
 

@@ -75,6 +75,8 @@ _DRAWS: Final = b"\0random"
 class ObjectsService(TableService):
     """A service that hosts replicated objects of the given classes."""
 
+    has_fast_path = True
+
     def __init__(self, infos: dict[str, ClassInfo], versions: Versions | None = None) -> None:
         self.active = ActiveVersion(self.table, infos, versions, self._learn_classes)
         self._read_methods: Container[tuple[str, str]] = ()
@@ -95,7 +97,7 @@ class ObjectsService(TableService):
         self.repeats: tuple[int, set[int]] = 0, set()
         """The last batch in which a stored outcome was returned, and the positions of those operations."""
         self._native = None
-        if native.is_used:
+        if native.is_used and self.has_fast_path:
             from quorate_native import DirectCalls
 
             callbacks = self._begin_direct_calls, self.execute, self._raised_directly
