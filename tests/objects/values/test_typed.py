@@ -21,7 +21,7 @@ import pydantic
 import pytest
 
 import quorate
-from quorate.objects.values import codec, typed
+from quorate.objects.values import codec, converters, typed
 from quorate.objects.values.hints import type_of
 from quorate.objects.values.scopes import Scope
 from support.needs import needs_native
@@ -240,7 +240,7 @@ def test_a_record_is_compiled_once_however_many_paths_lead_to_it():
     for level in range(4):
         records.append(make_dataclass(f"Level{level}", [(name, records[-1] | None) for name in "abcdef"]))
     compiler = typed.Compiler(Scope([Node, *records[1:]]))
-    with patch.object(typed, "_plain_record", wraps=typed._plain_record) as compile_record:
+    with patch.object(converters, "plain_record", wraps=converters.plain_record) as compile_record:
         for _ in range(2):
             compiler.value(type_of(records[-1] | None))
     assert compile_record.call_count == 4 + 6  # a generic record is a new type in each annotation

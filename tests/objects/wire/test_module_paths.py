@@ -75,7 +75,7 @@ def test_every_exception_of_the_package_has_a_pinned_path():
         "quorate.objects.engine.direct._NeedsPython",  # it never leaves the fast path
         "quorate.objects.hints.Misfit",
         "quorate.objects.model_input._LostClass",
-        "quorate.objects.values.typed._Unsupported",  # it never leaves its module
+        "quorate.objects.values.converters.Unsupported",  # it never leaves the typed codecs
     }
 
 
