@@ -102,10 +102,28 @@ class OpenModel(Model, extra="allow"):
     pass
 
 
+class Seal(pydantic.BaseModel, frozen=True):
+    z: int = 0
+    aa: Colour = Colour.RED
+
+
+class Parcel(pydantic.BaseModel):
+    first: Model
+    second: Model | Seal
+
+
+def tampered(model, **attributes):
+    for name, value in attributes.items():
+        object.__setattr__(model, name, value)
+    return model
+
+
 OF_LIBRARIES = {
     Defined: [Defined(), Defined("free")],
     Model: [Model(), Model(tags=["a"], number=1), Model.model_construct(number="1")],
     OpenModel: [OpenModel(), OpenModel(note="extra")],
+    Seal: [Seal(), Seal(z=1, aa=Colour.BLUE)],
+    Parcel: [Parcel(first=Model(), second=Seal(z=1)), Parcel(first=(SHARED := Model()), second=SHARED)],
 }
 
 SCOPE = Scope([Colour, Level, Item, Gift, Point, Checked, Tree, Slotted, Struct, Pair, *OF_LIBRARIES])
@@ -229,6 +247,35 @@ def test_common_annotations_have_a_typed_codec(hint, value):
     assert repr(compiled.read(compiled.write(value))) == repr(value)
 
 
+@pytest.mark.parametrize(
+    ("model", "is_handled"),
+    [
+        (Seal(z=1, aa=Colour.BLUE), True),
+        (tampered(Model(), __dict__={"tags": [], "number": 1}), True),
+        (tampered(Model(), __pydantic_fields_set__=["tags", "tags"]), True),
+        (tampered(Model(), __pydantic_fields_set__={"number", "gone"}), True),
+        (tampered(Model(), __pydantic_fields_set__={1}), False),
+        (tampered(Model(), __pydantic_extra__={}), False),
+        (tampered(Model(), __pydantic_private__={"_a": 1}), False),
+        (tampered(Model(), __dict__={"number": 1, "tags": [], "note": 1}), False),
+        (tampered(Model.__new__(Model), __dict__={"number": 1, "tags": []}), False),
+        (SAMPLES[Parcel][1], False),
+    ],
+    ids=range(10),
+)
+def test_an_unusual_model_is_written_as_by_the_general_codec(model, is_handled):
+    written = typed.Compiler(SCOPE).value(type_of(type(model))).write(model)
+    assert written == (codec.write(model) if is_handled else None)
+
+
+def test_the_set_fields_of_a_model_are_read_as_by_the_general_codec():
+    compiled = typed.Compiler(SCOPE).value(type_of(Model))
+    for count in range(40):
+        written = codec.write(tampered(Model(), __pydantic_fields_set__={f"f{one}" for one in range(count)}))
+        assert list(compiled.read(written).model_fields_set) == list(codec.read(written, SCOPE).model_fields_set)
+    assert compiled.read(written.replace(b"f11", b"f12")) is typed.UNHANDLED
+
+
 @dataclass
 class Node(Generic[AnyStr]):
     left: "Node[AnyStr] | None"
@@ -296,6 +343,32 @@ def test_an_ordinary_class_needs_no_general_codec_for_its_row():
     with patch.multiple("quorate.objects.storage.stored.StoredClass", read=None, write=None):
         assert shop.add("x", Item(Decimal(3))) == 3
         assert shop.look("x", Item()) == Item(Decimal(3))
+
+
+@quorate.replicated
+class Keyed:
+    counts: quorate.Map[tuple[str, Colour | Decimal], int] = quorate.Map()
+
+    def add(self, name: str, part: Any) -> list[Any]:
+        self.counts[name, part] = len(self.counts)
+        return list(self.counts.items())
+
+
+def test_keys_are_stored_and_refused_as_by_the_general_codec():
+    def history():
+        replica, seen = Replica(Keyed), []
+        for part in (Colour.RED, Point(1.5, None), Decimal("1.50"), 2, 2**64, 0.25, "text", Level.LOW, None):
+            for name in ("a", "\ud800"):
+                try:
+                    seen.append(repr(replica.open(Keyed, "a").add(name, part)))
+                except TypeError as error:
+                    seen.append(error.args)
+        assert {type(one) for one in seen} == {str, tuple}
+        return seen, replica.service.checkpoint(1)
+
+    with patch.object(typed, "_DEPTH_MAX", -1):
+        expected = history()
+    assert history() == expected
 
 
 def test_a_read_accepts_a_row_that_would_be_written_otherwise():

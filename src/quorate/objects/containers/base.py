@@ -80,6 +80,7 @@ class Contents:
     """The fast compiled codec, which is tried first. `read` and `write` use the general one, which can run user
     code.
     """
+    typed_key: TypedCodec = NO_CODEC
     check: Check | None = None
     """What a changed entry must satisfy beyond its type (`objects.declaration.enforcement`)."""
     key_check: Check | None = None
@@ -141,6 +142,8 @@ class Contents:
 
     def read_key(self, written: bytes) -> Any:
         """Decode a key. Raises TypeError if its class is gone or no longer fits."""
+        if (key := self.typed_key.read(written)) is not UNHANDLED:
+            return key
         key, problem = codec.read_and_judge(written, self.scope)
         if problem and self.is_strict:
             raise TypeError(

@@ -286,8 +286,11 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             return contents.key.read_format_2(place)
         return contents.read_key(entry.key or place)
 
-    def _add(self, place: bytes, key: Any) -> Entry:
-        contents, head = self._contents, replace(self._head())
+    def _write_key(self, key: Any) -> bytes:
+        """Encode a new key, unless its place serves as that. Raises TypeError if it cannot be stored."""
+        contents = self._contents
+        if type(key) not in OWN_PLACE and contents.typed_key.is_immutable and (quick := contents.typed_key.write(key)):
+            return quick
         try:
             contents.key.check(key)
         except TypeMismatch as mismatch:
@@ -298,6 +301,10 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             raise TypeError(f"a key of {contents.title} can be changed in place, which would be lost: make it frozen")
         if written and contents.refuses_floats:
             refuse_floats(contents.key, key, f"{contents.title}.keys()")
+        return written
+
+    def _add(self, place: bytes, key: Any) -> Entry:
+        contents, head, written = self._contents, replace(self._head()), self._write_key(key)
         if contents.key_check is not None and not contents.key_check.passes(key):
             contents.key_check.enforce(key)
         if head.last is None:

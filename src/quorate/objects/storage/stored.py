@@ -160,8 +160,9 @@ class StoredClass:
         converts = self.is_lenient or (is_migrating and bool(self.history.containers_of_format_2))
         contents = Contents(title, key, value, self.scope, self.level, migrate, self.is_lenient, converts, is_migrating)
         stamp, convert = self.conversions.stamp_of(ENTRIES + name, value), partial(self._converted_entry, name, value)
-        compiled = typed.NO_CODEC if self._may_convert else self._compiler.value(value)
-        contents = replace(contents, is_strict=self.is_strict, own_stamp=stamp, convert=convert, typed=compiled)
+        contents = replace(contents, is_strict=self.is_strict, own_stamp=stamp, convert=convert)
+        if not self._may_convert:
+            contents = replace(contents, typed=self._compiler.value(value), typed_key=self._compiler.value(key))
         if name in self.info.indexes:
             contents = replace(contents, indexes=self._indexes_of(name))
         return contents if self.enforcement is None else self.enforcement.with_checks(contents, name)

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from decimal import Decimal
 from functools import partial
+from operator import attrgetter
 from types import GenericAlias, NoneType
 from typing import Any, Final, NoReturn
 from uuid import UUID
@@ -19,6 +20,7 @@ from quorate.objects.values.codec import ATOMS, KEYS, TAGS
 from quorate.objects.values.forms import EACH, FORMS, INSTANCE
 from quorate.objects.values.instances import EXTRA, FIELDS_SET, MEMBER, PRIVATE, Layout, Parts
 
+_TEXT: Final = frozenset({str})
 FAILURES: Final = (msgspec.DecodeError, ValueError, TypeError, LookupError, ArithmeticError, RecursionError)
 
 Mutables = dict[int, Any]
@@ -68,7 +70,7 @@ class Converter(msgspec.Struct, frozen=True):
         return [one if type(one) in atoms else self.lift(one) for one in nodes]
 
 
-NOTHING: Final = Converter()
+NOTHING: Final[Converter] = Converter()
 """The converter that leaves every value to the general codec."""
 
 
@@ -157,8 +159,10 @@ def _first_of(functions: list[Callable[..., Any]]) -> Callable[..., Any]:
 
     def convert(*arguments: Any) -> Any:
         for function in others:
-            with suppress(*FAILURES):
+            try:
                 return function(*arguments)
+            except FAILURES:
+                continue
         return last(*arguments)
 
     return convert if others else last
@@ -225,6 +229,32 @@ def tagged(cls: type, leading: list[Converter], *repeated: Converter) -> Convert
 
     is_immutable = not form.is_mutable and are_immutable([*leading, *repeated])
     return Converter(lower=lower, lift=lift, is_immutable=is_immutable)
+
+
+def row(items: list[Converter]) -> Converter:
+    """Build a converter for a tuple of fixed length."""
+    tag, length = TAGS[FORMS[tuple].tag], len(items)
+    steps = [(index, one.atoms, one.lower, one.lift) for index, one in enumerate(items, 1)]
+
+    def lower(value: Any, mutables: Mutables) -> Any:
+        if type(value) is not tuple or len(value) != length:
+            raise Unsupported
+        node = [tag, *value]
+        for index, atoms, convert, _ in steps:
+            if type(node[index]) not in atoms:
+                node[index] = convert(node[index], mutables)
+        return node
+
+    def lift(node: Any) -> Any:
+        if type(node) is not list or len(node) != length + 1 or node[0] != tag:
+            raise Unsupported
+        node = node.copy()  # the next alternative of a union may need it
+        for index, atoms, _, convert in steps:
+            if type(node[index]) not in atoms:
+                node[index] = convert(node[index])
+        return tuple(node[1:])
+
+    return Converter(lower=lower, lift=lift, is_immutable=are_immutable(items))
 
 
 def _set(cls: type, element: Converter) -> Converter:
@@ -351,6 +381,71 @@ def plain_record(layout: Layout, fields: dict[str, Converter]) -> Converter:
     return Converter(lower=lower, lift=lift)
 
 
+def plain_model(layout: Layout, fields: dict[str, Converter], general: Converter) -> Converter:
+    """Like `plain_record`, for a pydantic model. The *general* converter encodes one that is not as its constructor
+    leaves it."""
+    return Converter(lower=_lower_model(layout, fields, general), lift=_lift_model(layout, fields))
+
+
+def _lower_model(layout: Layout, fields: dict[str, Converter], general: Converter) -> Callable[[Any, Mutables], Any]:
+    cls, names, is_mutable = layout.cls, tuple(fields), layout.is_mutable
+    head, tag = [TAGS[INSTANCE], layout.name, layout.module, is_mutable], TAGS[FORMS[frozenset].tag]
+    steps = [(name, one.atoms, one.lower) for name, one in fields.items()]
+    get_state = attrgetter("__dict__", *OF_PYDANTIC)
+
+    def lower(value: Any, mutables: Mutables) -> Any:
+        if type(value) is not cls:
+            raise Unsupported
+        try:
+            own, are_set, extra, private = get_state(value)
+        except AttributeError:
+            return general.lower(value, mutables)
+        if tuple(own) != names or type(are_set) is not set:
+            return general.lower(value, mutables)
+        if extra is not None or private is not None or not have_types(are_set, _TEXT):
+            raise Unsupported
+        node = {}
+        for name, atoms, convert in steps:
+            part = own[name]
+            node[name] = part if type(part) in atoms else convert(part, mutables)
+        node[FIELDS_SET], node[EXTRA], node[PRIVATE] = [tag, *sorted(are_set, key=encode)], None, None
+        if is_mutable:
+            if (key := id(own)) in mutables:
+                raise Unsupported
+            mutables[id(value)], mutables[key] = value, own
+        return [*head, node]
+
+    return lower
+
+
+def _lift_model(layout: Layout, fields: dict[str, Converter]) -> Callable[[Any], Any]:
+    cls, names = layout.cls, (*fields, *OF_PYDANTIC)
+    head, tag = [TAGS[INSTANCE], layout.name, layout.module, layout.is_mutable], TAGS[FORMS[frozenset].tag]
+    steps = [(name, one.atoms, one.lift) for name, one in fields.items()]
+    put_set, put_extra, put_private = (getattr(cls, name).__set__ for name in OF_PYDANTIC)
+
+    def lift(node: Any) -> Any:
+        if type(node) is not list or node[:-1] != head or type(parts := node[4]) is not dict or tuple(parts) != names:
+            raise Unsupported
+        for name, atoms, convert in steps:
+            if type(part := parts[name]) not in atoms:
+                parts[name] = convert(part)
+        private, extra, listed = parts.pop(PRIVATE), parts.pop(EXTRA), parts.pop(FIELDS_SET)
+        if private is not None or extra is not None or type(listed) is not list or listed.pop(0) != tag:
+            raise Unsupported
+        # A copy of a `frozenset`, as from the general codec: a set that is built otherwise may have another order.
+        if not have_types(listed, _TEXT) or len(are_set := set(frozenset(listed))) < len(listed):
+            raise Unsupported
+        made = object.__new__(cls)
+        made.__dict__.update(parts)
+        put_set(made, are_set)
+        put_extra(made, None)
+        put_private(made, None)
+        return made
+
+    return lift
+
+
 def json(depth: int) -> Converter:
     """Build a converter for atoms, and for lists and dictionaries nested up to *depth* deep."""
     atom = Converter(ATOMS)
@@ -358,7 +453,7 @@ def json(depth: int) -> Converter:
 
 
 _NONE: Final = Converter(frozenset({NoneType}))
-OF_PYDANTIC: Final = {FIELDS_SET: tagged(frozenset, [], Converter(frozenset({str}))), EXTRA: _NONE, PRIVATE: _NONE}
+OF_PYDANTIC: Final = {FIELDS_SET: tagged(frozenset, [], Converter(_TEXT)), EXTRA: _NONE, PRIVATE: _NONE}
 COLLECTIONS: Final[dict[type, Callable[..., Converter]]] = {
     **dict.fromkeys((list, Sequence, Iterable), _list),
     **dict.fromkeys((dict, Mapping), _dictionary),

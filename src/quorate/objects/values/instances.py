@@ -132,6 +132,11 @@ class Layout:
         self.is_plain_record: Final = base is None and not self._slots
         """Whether the class is a record without slots."""
 
+    @property
+    def is_plain_model(self) -> bool:
+        """Whether the class is a pydantic model with the usual slots, and no others."""
+        return self.base is None and is_model(self.cls) and self._slots == sorted(_OF_PYDANTIC)
+
     def take_apart(self, value: Any) -> Parts:
         """Decompose an instance. Equal instances give the same attribute order."""
         if self.base is Enum:

@@ -31,6 +31,7 @@ OWN_PLACE: Final = frozenset({str, bytes, int})
 """Map key types whose ordinary encoding is already canonical."""
 _MOMENTS: Final = datetime, time
 _AS_MSGSPEC_WRITES_THEM: Final = frozenset({type(None), date, timedelta, UUID})
+_WITHOUT_MARKS: Final = OWN_PLACE | _AS_MSGSPEC_WRITES_THEM | {*_MOMENTS}
 _EXPONENT_MAX: Final = 4000
 _RATIO: Final = Ext(0, b"/")
 _SET: Final = Ext(0, b"{")
@@ -70,7 +71,9 @@ def marks_of(key: Any) -> Iterator[Mark]:
     lookups no longer find the stored keys.
     """
     if type(key) in (tuple, list, frozenset, set):
-        yield from (found for part in key for found in marks_of(part))
+        for part in key:
+            if type(part) not in _WITHOUT_MARKS:
+                yield from marks_of(part)
     elif (parts := parts_of(key)) is not None:
         cls, fields = parts.name, parts.attributes or {}
         if not parts.base:

@@ -163,7 +163,7 @@ class _Converters:
         if type(declared) is Choice:
             return converters.literal(get_args(declared.hint))
         if type(declared) is Row:
-            return converters.tagged(tuple, parts)
+            return converters.row(parts)
         if isinstance(declared, Collection) and declared.cls in COLLECTIONS:
             keys = declared.parts[:1] if issubclass(declared.cls, Mapping | Set) else ()
             return NOTHING if any(map(_has_own_hash, classes_of(keys))) else COLLECTIONS[declared.cls](*parts)
@@ -182,9 +182,11 @@ class _Converters:
             return NOTHING
         if layout.base is tuple:
             names = converters.with_keys({ITEMS: converters.literal([" ".join(fields)])})
-            return converters.instance(layout, names, converters.tagged(tuple, list(fields.values())))
+            return converters.instance(layout, names, converters.row(list(fields.values())))
         if is_model(cls):
-            return converters.instance(layout, converters.with_keys(fields | OF_PYDANTIC))
+            general = converters.instance(layout, converters.with_keys(fields | OF_PYDANTIC))
+            is_plain = layout.is_plain_model and list(fields) == list(layout.fields) and NOTHING not in fields.values()
+            return converters.plain_model(layout, fields, general) if is_plain else general
         made = (
             converters.plain_record(layout, fields)
             if layout.is_plain_record
