@@ -116,6 +116,15 @@ def test_trouble_with_clients_is_believed_of_f_plus_1(cluster_folder: ClusterFol
         assert (exit_code(checks), text in str(checks), text in str(report.problems + report.notes)) == expected
 
 
+def test_a_large_field_is_a_note_if_f_plus_1_report_it(cluster_folder: ClusterFolder) -> None:
+    answers = answers_of(4)
+    for replica, is_named in enumerate([False, True]):
+        answers[replica] |= {"large_fields": [("Shop.orders", "Map")]}
+        checks = examine(evidence_of(cluster_folder, answers))
+        assert exit_code(checks) == 0
+        assert bool(re.search("`Shop.orders` is so large.*`quorate.Map`", str(checks))) == is_named
+
+
 def test_a_file_that_is_not_written_again_yet_blocks_restarts(cluster_folder: ClusterFolder) -> None:
     health = health_of(cluster_folder.configuration, [one | {"damaged_files": ["store.mdb"]} for one in answers_of(4)])
     assert (health.healthy, len(health.restart_blockers)) == (False, 4)

@@ -228,6 +228,8 @@ class Report(Struct, frozen=True, kw_only=True):
     """Some of the methods whose timers have failed, each with the name of the exception and their number."""
     unfinished_indexes: list[tuple[str, str]] = []
     """Some of the indexes that answer no query, each with its progress or its obstacle."""
+    large_fields: list[tuple[str, str]] = []
+    """Some of the plain collections that slow their objects down, each with the container to use instead."""
     suspended_calls: list[str] = []
     """Some of the methods that are suspended for a key, each with the key's name and the end."""
     dropped_calls: dict[str, Natural] | None = None

@@ -254,6 +254,15 @@ def background_failures(replicas: Sequence[Replica], quorums: Quorums) -> Iterat
         )
 
 
+def large_fields(replicas: Sequence[Replica], quorums: Quorums) -> list[str]:
+    """Return a note for each plain field that f + 1 or more replicas find too large."""
+    text = (
+        "the field `{}` is so large that it slows every call of its object: "
+        "declare it as a `quorate.{}`, and run `quorate upgrade DIR MODULE`"
+    )
+    return confirmed([[text.format(*one) for one in replica.large_fields] for replica in replicas], quorums)
+
+
 def bad_calls(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
     """Yield a note for each suspension, and for each client with dropped calls, that f + 1 replicas report."""
     for text in confirmed([replica.suspended_calls for replica in replicas], quorums):

@@ -178,6 +178,7 @@ def _progress(case: _Case) -> Trial:
     problems += diagnosis.background_failures(case.replicas, case.quorums)
     problems += diagnosis.unusable_versions(case.replicas)
     notes = _all("soon", diagnosis.bad_calls(case.replicas, case.quorums))
+    notes += _all("note", diagnosis.large_fields(case.replicas, case.quorums))
     notes += _all("note", describe_busiest(case.answering, case.quorums.weak))
     return Trial(case.evidence.ordering.is_known, _all("now", problems) + case.evidence.ordering.findings + notes)
 

@@ -49,6 +49,7 @@ from quorate.objects.proxy.idempotency import Keyed, read_keyed, with_key
 from quorate.objects.rows import ChangedRows
 from quorate.objects.schema.migrations import CATALOGUE, read_catalogue
 from quorate.objects.storage import failed_timers, indexing, timers
+from quorate.objects.storage.large_fields import large_fields
 from quorate.objects.wire.calls import (
     WITH_TYPES,
     Call,
@@ -474,6 +475,11 @@ class ObjectsService(TableService):
         classes = {} if self.active.registry is None else self.active.registry.classes
         found = indexing.unfinished(classes, ChangedRows(self.table))
         return list({tree.definition.title: why_not_ready(tree) for _, tree in found}.items())
+
+    def large_fields(self) -> list[tuple[str, str]]:
+        """The title of each plain field that is known to slow calls down, and the container to use instead."""
+        classes = {} if self.active.registry is None else self.active.registry.classes
+        return [found for stored in classes.values() for found in large_fields(stored, ChangedRows(self.table))]
 
     def needed_versions(self) -> set[str]:
         """The version in force, and those that a later call may need for a migration or a conversion."""

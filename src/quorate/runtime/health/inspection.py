@@ -210,6 +210,7 @@ class Inspector:
             suspended_timers=service.suspended_timers()[:_NAMES_MAX],
             failed_timers=service.failed_timers()[:_NAMES_MAX],
             unfinished_indexes=service.unfinished_indexes()[:_NAMES_MAX],
+            large_fields=service.large_fields()[:_NAMES_MAX],
         )
 
     def _with_clients(self, told: Report) -> Report:
