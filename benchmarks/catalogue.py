@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from benchmarks.parts import (
+    application,
     attacks,
     calls,
     catching_up,
@@ -54,7 +55,7 @@ PARTS: Final = {
         Part(
             "Classes",
             "Calls beside PySyncObj, and the cost of fields.",
-            [calls.beside_pysyncobj, calls.fields],
+            [calls.beside_pysyncobj, calls.fields, application.payments, application.scans, application.fixture],
             [calls.slow_read, calls.once, http.beside_fastapi],
         ),
         Part(
