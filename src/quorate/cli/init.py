@@ -137,10 +137,7 @@ def init(
         _refuse_options(context, "--renew-certificates", "the certificates", "clients")
         renew_cluster_certificates(directory, clients, Terminal())
         return
-    if clients:
-        raise ConfigurationError("--client is for --renew-certificates; `quorate client add` adds a client")
-    if not encrypt_keys and context.get_parameter_source("passphrase_file") is ParameterSource.COMMANDLINE:
-        raise ConfigurationError("--passphrase-file encrypts nothing by itself: add --encrypt-keys, or leave it out")
+    _refuse_options_without_effect(context)
     _check_service(service)
     settings = new_settings(
         request_authentication=request_authentication,
@@ -153,6 +150,14 @@ def init(
     cluster = create_cluster(directory, addresses, service, settings, passphrase, has_application=True)
     say(f"{directory}: {describe_group(replicas)}")
     _explain(cluster)
+
+
+def _refuse_options_without_effect(context: click.Context) -> None:
+    if context.params["clients"]:
+        raise ConfigurationError("--client is for --renew-certificates; `quorate client add` adds a client")
+    has_passphrase = context.get_parameter_source("passphrase_file") is ParameterSource.COMMANDLINE
+    if has_passphrase and not context.params["encrypt_keys"]:
+        raise ConfigurationError("--passphrase-file encrypts nothing by itself: add --encrypt-keys, or leave it out")
 
 
 def _check_service(service: str) -> None:
