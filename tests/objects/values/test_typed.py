@@ -385,4 +385,4 @@ def test_the_native_check_of_types_agrees_with_python():
     for _ in range(500):
         types = frozenset(map(type, random.sample(values, random.randrange(len(values)))))
         some = random.choices(values, k=random.randrange(5))
-        assert typed.have_types(iter(some), types) == typed.have_types_in_python(some, types)
+        assert converters.have_types(iter(some), types) == converters.have_types_in_python(some, types)

@@ -18,12 +18,12 @@ from quorate.objects.validation.repetition import repeating
 from quorate.objects.validation.validators import Depth, Validator, skipped_in
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import declares_check
+from quorate.objects.values.converters import have_types
 from quorate.objects.values.forms import FORMS
 from quorate.objects.values.hints import ANY, VARIABLE, Record, Scalar, Type, record_of
 from quorate.objects.values.instances import FIELDS_SET, generic_origin_of, layout_of
 from quorate.objects.values.records import is_model
 from quorate.objects.values.scopes import Scope
-from quorate.objects.values.typed import have_types
 from quorate.objects.values.validation_errors import is_validation_error
 
 _ATOMS: Final = codec.ATOMS

@@ -31,8 +31,6 @@ from quorate.objects.values.converters import (
     Unsupported,
     unsupported,
 )
-from quorate.objects.values.converters import have_types as have_types
-from quorate.objects.values.converters import have_types_in_python as have_types_in_python
 from quorate.objects.values.hints import (
     ANY,
     VARIABLE,
