@@ -208,7 +208,7 @@ class _Replica:
                 answer = self.service.execute(operation, context := self._next_context(client))
         self._record(operation, context)
         if limit_result(answer, limit := self.service.reply_bytes_max) is None:
-            raise OperationFailed(f"the result has {len(answer)} bytes, above reply_bytes_max of {limit}: return less")
+            raise OperationFailed(f"the result is above reply_bytes_max of {limit}: return less")
         return answer
 
     def receipt_for(self, client: bytes, operation: bytes, answer: bytes) -> Receipt:

@@ -3,12 +3,16 @@
 import asyncio
 import subprocess
 import sys
+import tracemalloc
 from datetime import datetime, timedelta
 
 import pytest
 
 import quorate
+from quorate.objects.engine.json_calls import encode_call
+from quorate.objects.wire.calls import JSON_SUFFIX
 from quorate.testing import LocalCluster, TimerFailed
+from support.objects.replica import Replica
 
 
 @quorate.replicated
@@ -203,6 +207,36 @@ def test_it_has_the_size_limits_of_real_replicas():
     with pytest.raises(quorate.errors.OperationTooLarge, match="request_bytes_max"):
         report.export(1, bytes(2 << 20))
     assert cluster.show(report)["fields"] == {"exports": 1}
+
+
+@quorate.replicated
+class Archive:
+    reads: int = 0
+
+    def pages(self, count: int, as_dict: bool) -> list[bytes] | dict[int, bytes]:
+        self.reads += 1
+        pages = [bytes(100_000)] * count
+        return dict(enumerate(pages)) if as_dict else pages
+
+
+@pytest.mark.parametrize("as_dict", [False, True])
+def test_a_long_result_that_fits_no_reply_is_not_encoded_whole(as_dict):
+    archive = (cluster := LocalCluster()).open(Archive, "a")
+    assert len(archive.pages(165, as_dict)) == 165
+    tracemalloc.start()
+    try:
+        with pytest.raises(quorate.OperationFailed, match="reply_bytes_max"):
+            archive.pages(3000, as_dict)
+        assert tracemalloc.get_traced_memory()[1] < 100 << 20
+    finally:
+        tracemalloc.stop()
+    assert cluster.show(archive)["fields"] == {"reads": 1}
+
+
+def test_a_long_result_is_too_large_as_json_too():
+    replica = Replica(Archive)
+    operation = encode_call("Archive", "a", "pages" + JSON_SUFFIX, {"count": 3000, "as_dict": False})
+    assert 0 < len(replica.ask(operation, False)) - replica.service.reply_bytes_max < 100
 
 
 def test_its_limits_follow_the_settings():

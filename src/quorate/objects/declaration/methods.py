@@ -17,6 +17,7 @@ from quorate.objects.call_context import has_feature
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import with_default
 from quorate.objects.values.hints import ANY, Given, Strictly, Type, TypeMismatch, bounds_in, type_of
+from quorate.objects.values.large_results import filler_for, is_long
 from quorate.objects.values.records import as_declared
 from quorate.objects.values.scopes import Scope
 
@@ -167,6 +168,8 @@ class Method:
 
     def write_result(self, result: Any, write: Callable[[Any], bytes] = codec.write) -> bytes:
         """Encode a result. Raises TypeError if it cannot be serialized."""
+        if is_long(result) and (filler := filler_for(result, write)):
+            return filler
         try:
             return call_nested(write, result)
         except (TypeError, OverflowError) as error:

@@ -35,6 +35,7 @@ from quorate.objects.rows import ChangedRows, Rows
 from quorate.objects.storage.stored import StoredClass
 from quorate.objects.values.codec import Owners
 from quorate.objects.values.hints import SIMPLE, are_simple
+from quorate.objects.values.large_results import is_long
 from quorate.objects.values.typed import UNHANDLED, TypedCodec
 from quorate.objects.wire.calls import JSON_SUFFIX, Call
 
@@ -239,7 +240,7 @@ def _read_arguments(stored: StoredClass, method: Method, typed: TypedCodec, stat
 
 
 def _write_result(method: Method, typed: TypedCodec, write: Callable[[Any], bytes], result: Any) -> bytes:
-    return typed.write(result) or method.write_result(result, write)
+    return (b"" if is_long(result) else typed.write(result)) or method.write_result(result, write)
 
 
 def _read_fields(stored: StoredClass, only_reads: bool, written: bytes) -> Any:

@@ -30,6 +30,7 @@ from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
 from quorate.objects.values.forms import TEXT
 from quorate.objects.values.hints import TypeMismatch, type_of
+from quorate.objects.values.large_results import FILLER
 from quorate.objects.values.scopes import CollectingScope, Scope
 from quorate.objects.values.texts import MASK
 from quorate.objects.values.validation_errors import is_validation_error, list_errors
@@ -154,7 +155,8 @@ class JsonMethod(Method):
     def _to_json(self, result: Any) -> Any:
         if self._registry.has_plain_records:
             write = self._without_lost_fields(partial(codec.write, scope=(classes := CollectingScope())))
-            written = self.write_result(result, write)
+            if (written := self.write_result(result, write)).startswith(FILLER):
+                return written
             if self._serializer is None:
                 return write_json(written, self.returns, classes, self._registry.savable)
             return serialize(
@@ -163,7 +165,9 @@ class JsonMethod(Method):
         scope = CollectingScope() if self._hides_excluded else None
         if type(result) not in codec.ATOMS:
             write = self._without_lost_fields(partial(codec.write, scope=scope))
-            result = codec.read(self.write_result(result, write), NO_CLASSES)
+            if (written := self.write_result(result, write)).startswith(FILLER):
+                return written
+            result = codec.read(written, NO_CLASSES)
         return as_json_value(result, self.returns, may_abridge=False, classes=None if scope is None else scope.classes)
 
 

@@ -167,7 +167,7 @@ class RedisService:
         pieces, client, state_format = self._keyspace.pieces, context.client, context.state_format
         if not pieces.can_pin(client, largest) and self._needs_pin(operation, state_format):
             raise CommandError(NO_ROOM)
-        is_limited = state_format >= features.REPLIES_WITHIN_HEADROOM
+        is_limited = state_format >= features.BOUNDED_REPLIES
         room = max(self._limits.largest_reply, self._keyspace.work.headroom[0] if is_limited else NO_LIMIT)
         limits = self._limits._replace(largest_reply=max(self._limits.largest_reply, min(largest, room)))
         with room_for(limits.largest_reply):
