@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
+import sys
 import warnings
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from compileall import compile_dir
 from pathlib import Path
-from types import BuiltinFunctionType
+from types import BuiltinFunctionType, ModuleType
 from typing import Final
 
 import pytest
@@ -75,6 +76,16 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     skipped = terminalreporter.stats.get("skipped", [])
     for reason, count in Counter(report.longrepr[2].removeprefix("Skipped: ") for report in skipped).most_common():
         terminalreporter.line(f"{count:5} skipped: {reason}", yellow=True)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def without_temporary_modules(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Forget the modules that a file's tests have written and imported, as other files use the same names."""
+    yield
+    temporary = str(tmp_path_factory.getbasetemp())
+    for name, module in list(sys.modules.items()):
+        if isinstance(module, ModuleType) and str(vars(module).get("__file__")).startswith(temporary):
+            del sys.modules[name]
 
 
 @pytest.fixture(scope="module", autouse=True)
