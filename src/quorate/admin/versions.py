@@ -74,7 +74,10 @@ def refuse_mistakes(service: str) -> None:
 
 
 def _describe_mistakes(module: str, mistakes: Sequence[str]) -> str:
-    return f"nothing was changed: replicas would disagree about the classes of {module}. {'. '.join(mistakes)}"
+    return (
+        f"nothing was changed: replicas would disagree about the classes of {module}. {'. '.join(mistakes)}. "
+        "If what a class reads from its machine affects no result or field, put `@quorate.local_values` above it"
+    )
 
 
 async def review(client: AsyncClient, version: str, timeout: float) -> list[str]:
@@ -167,16 +170,18 @@ async def _plan(client: AsyncClient, infos: dict[str, ClassInfo], version: str, 
 
 
 async def checks_lost_by_format(client: AsyncClient, timeout: float) -> list[str]:
-    """Name the stored classes whose own checks would no longer run after a change, if format 6 is raised."""
+    """Name the stored classes whose own checks would no longer run after a change, if format 6 is raised. Raises
+    ConfigurationError if the classes in force cannot go on in format 7."""
     if not has_versions(service := client.configuration.service):
         return []
     catalogue = await _catalogue(client, timeout)
-    if catalogue.version_format != features.DECLARED_CHECKS or not catalogue.version:
+    if not catalogue.version:
         return []
     path, fetched = module_of(service), []
     if path is None or Archive(path).find(catalogue.version) is None:
         fetched = await Fetcher(client, secrets.randbits(63)).sources(catalogue.version)
-    return checks_lost_in_format_7(service, catalogue.version, {file_name(one): one for one in fetched})
+    lost = checks_lost_in_format_7(service, catalogue.version, {file_name(one): one for one in fetched})
+    return lost if catalogue.version_format == features.DECLARED_CHECKS else []
 
 
 def accept_losses(plan: Plan, ui: UI) -> bool:

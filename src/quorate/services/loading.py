@@ -126,15 +126,24 @@ def refuse_unenforceable(name: str) -> None:
 
 def checks_lost_in_format_7(name: str, version: str, sources: Mapping[str, bytes]) -> list[str]:
     """Name the classes of records that lose a check if this version, which began in state format 6, goes on in format
-    7. *sources* are archived files by name, beside those on this machine."""
+    7. *sources* are archived files by name, beside those on this machine. Raises ConfigurationError if it cannot go on.
+    """
     search_current_folder()
     path = source_of(name) or Path(f"{name.replace('.', '/')}.py").absolute()
     try:
         versions = Versions(name, path, _class_infos_of, kept=version)
         versions.archive.held = sources
-        return lost_checks(versions.class_infos(version))
+        lost = lost_checks(versions.class_infos(version))
     except (NotReady, OSError) as error:
         return [f"stored records may no longer run their validators when a method changes them. To name them: {error}"]
+    try:
+        versions.load_again(version)
+    except NotReady as error:
+        raise ConfigurationError(
+            f"nothing was changed: at the switch, running replicas import the classes again, and then {error}. "
+            f"Make importing twice work, run `quorate upgrade DIR {name}`, and repeat this command"
+        ) from error
+    return lost
 
 
 def try_version(name: str, path: Path) -> dict[str, ClassInfo]:

@@ -16,9 +16,11 @@ import pytest
 
 from legacy.releases.archives import unpack_archive
 from quorate import connect_sync
+from quorate.errors import ConfigurationError
 from quorate.lab.sim.disk import leaves_of
 from quorate.local.addresses import free_ports
-from quorate.services.loading import load_service
+from quorate.objects.code.versions import stage
+from quorate.services.loading import checks_lost_in_format_7, load_service
 from support.members import done
 from support.objects.replica import Replica
 from support.old_formats import move_to_free_ports
@@ -75,6 +77,14 @@ def test_a_replica_that_lived_through_the_switch_equals_one_that_started_later()
     new.service.install(number, leaves)
     new.number, new.time = number, time
     assert replay(new) == answers != json.loads(Path("calls.json").read_text())
+
+
+def test_a_version_that_the_switch_cannot_import_again_is_refused_before_it(monkeypatch):
+    monkeypatch.setattr(sys, "metrics", set(), raising=False)
+    source = "import sys\nassert 'calls' not in sys.metrics, 'a duplicate'\nsys.metrics.add('calls')\n"
+    (path := Path("metered.py").absolute()).write_text(source + Path("hotel.py").read_text())
+    with pytest.raises(ConfigurationError, match=r"nothing was changed.*a duplicate.*`quorate upgrade DIR metered`"):
+        checks_lost_in_format_7("metered", stage(path), {})
 
 
 @pytest.mark.processes
