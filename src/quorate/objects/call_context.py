@@ -21,8 +21,8 @@ _Parameters = ParamSpec("_Parameters")
 REFUSAL: Final = "__quorate_refusal__"
 """The attribute that marks an exception for `is_refusal`. It is never stored or sent."""
 LOCAL_VALUES: Final = "__quorate_local_values__"
-FIXED_ADDRESS: Final = " at 0x000000000000"
-"""What a default `repr` shows in a method."""
+AGREED_ADDRESS: Final = " at 0x000000"
+"""How the address in a default `repr` begins in a method. Six digits follow, which number the objects of the call."""
 KEPT_ADDRESS: Final = (
     "a call cannot store or return the address in a default `repr`, as of a generator or a function: add the missing "
     "`()` or `list(...)`, or give the class a `__repr__`"

@@ -137,6 +137,7 @@ HARMLESS = {
     "return str(zoneinfo.ZoneInfo.no_cache('Europe/Berlin')) or self.open": "Europe/Berlin",
     "log.warning('%s', Tag()); print(Tag()); return 'logged'": "logged",
     "return str((hash((1, 2)) == (1, 2).__hash__(), len({Node(), copy.deepcopy(Node())})))": "(True, 2)",
+    "tags = [Tag(), Tag()]; return str(len({repr(one) for one in (*tags, *tags, Tag(), Tag())}))": "4",
     "return str(Listed([1]))": "[1]",
     "print(fill); return '<function f at 0x7f1234567890>'": "<function f at 0x7f1234567890>",
     "return json.dumps(fill, default=str)": '"<function fill at 0x000000000000>"',

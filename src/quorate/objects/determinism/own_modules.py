@@ -11,12 +11,12 @@ import re
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from types import BuiltinFunctionType, CoroutineType, FunctionType, GeneratorType, MethodWrapperType, ModuleType
 from typing import Any, Final, NamedTuple
 
-from quorate.objects.call_context import FIXED_ADDRESS
+from quorate.objects.call_context import AGREED_ADDRESS
 from quorate.objects.determinism.agreed_values import for_libraries_too, for_own_code, refuse, running_host
 from quorate.objects.determinism.changed_variables import ADVANCED, ASSIGNED, changes_in
 from quorate.objects.determinism.interception import replace_repr
@@ -92,15 +92,20 @@ def _guard_reprs() -> None:
     """Hide the address in the `repr` of all objects, such as a function that was not called. It may be printed or be
     part of an error, so the call fails only if it keeps or returns one."""
 
-    def fixed(original: Any, value: object) -> str:
-        return _IN_REPR.sub(FIXED_ADDRESS, original(value))
+    def hidden(original: Any, value: object) -> str:
+        return _IN_REPR.sub(f"{AGREED_ADDRESS}000000", original(value))  # what a library logs differs between replicas
 
-    def noted(original: Any, value: object) -> str:
-        running_host().note_default_repr()
-        return fixed(original, value)
+    def numbered(original: Any, _: object, value: object) -> str:
+        known = running_host().addresses
+
+        def agreed(address: re.Match[str]) -> str:
+            return f"{AGREED_ADDRESS}{known.setdefault(address[0], (len(known) + 1, value))[0]:06x}"
+
+        return _IN_REPR.sub(agreed, original(value))
 
     for cls in _SHOW_ADDRESSES:
-        replace_repr(cls, for_own_code(noted, for_libraries_too(fixed, cls.__repr__)))
+        original = cls.__repr__
+        replace_repr(cls, for_own_code(partial(numbered, original), for_libraries_too(hidden, original)))
 
 
 def _has_default_hash(value: Any) -> bool:

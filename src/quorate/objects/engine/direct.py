@@ -123,8 +123,7 @@ class DirectHost:
         raise _NeedsPython
 
     next_seed = generator_of = is_library = open = name_of = set_timer = cancel_timer = queue_of = timer_rows = leave
-    note_default_repr = leave
-    hashes = reply_bytes_max = time_offset = property(leave)
+    addresses = hashes = reply_bytes_max = time_offset = property(leave)
 
 
 class Request(NamedTuple):

@@ -20,7 +20,7 @@ from quorate import features
 from quorate.contract.authority import Authority
 from quorate.contract.hooks import Positions
 from quorate.core.ports import Context
-from quorate.objects.call_context import FIXED_ADDRESS, KEPT_ADDRESS, LOCAL_VALUES, is_refusal
+from quorate.objects.call_context import AGREED_ADDRESS, KEPT_ADDRESS, LOCAL_VALUES, is_refusal
 from quorate.objects.containers.base import draft_of
 from quorate.objects.containers.names import Names
 from quorate.objects.coordination.lock_queues import QUEUE, QueueRow, has_queue, is_disposable
@@ -152,7 +152,8 @@ class Execution:
         self.reply_bytes_max: Final = service.reply_bytes_max
         self.owner_of = service.authority.owner_of
         self._load_work = 0
-        self._has_default_repr = False
+        self.addresses: dict[str, tuple[int, object]] = {}
+        """The number that stands for each address in a default `repr`, and its object, which keeps that address."""
         self._generators: dict[str, Random] = {}
         self._called: type | None = None
         """The class that the client or the timer has called."""
@@ -168,10 +169,6 @@ class Execution:
     def guarded_packages(self) -> frozenset[str]:
         """The packages whose code cannot use the machine."""
         return self._registry.guarded_packages
-
-    def note_default_repr(self) -> None:
-        """Have the results and changes of this operation searched for a default `repr`."""
-        self._has_default_repr = True
 
     def generator_of(self, package: str) -> Random | None:
         """Return the operation's generator for a package's calls of `random`, or None if that is `quorate.random()`.
@@ -326,7 +323,7 @@ class Execution:
                 self._store(owners := codec.Owners())
             finally:
                 self._refuse_changed_module_values(stored, owners)
-        if self._has_default_repr and FIXED_ADDRESS in repr((result, self._rows.changed)):
+        if self.addresses and AGREED_ADDRESS in repr((result, self._rows.changed)):
             raise RuntimeError(KEPT_ADDRESS)
         return result
 
