@@ -32,6 +32,8 @@ ALL_OBJECTS := $(OBJECTS) --ignore tests/objects/test_type_checking.py \
 COSTLY_OBJECTS := tests/objects/schema tests/objects/like_python/test_generated_programs.py
 on_python = $(LOCKED) tools/other_python.sh $(VENV) $(1) -m 'not long' --quiet $(ON_OTHER_PYTHONS) $(2)
 LOCKED := PIP_CONSTRAINT=requirements.lock PIP_BUILD_CONSTRAINT=requirements.lock
+# Without the native extension: tools/build_native.sh adds it, with the profile that the target needs.
+INSTALL_QUORATE := QUORATE_NATIVE=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
 SHELL := /bin/bash
 unexport PYTHONDONTWRITEBYTECODE # or each process compiles its modules again
 .DEFAULT_GOAL := help
@@ -50,8 +52,8 @@ native: $(VENV)/.installed  ## Build the native extension, which makes Quorate s
 native-checked: $(VENV)/.installed  ## The same with overflow checks, as `make test-full` uses it.
 	@tools/build_native.sh $(VENV) checked
 
-wheels: $(VENV)/.installed native  ## Build the packages quorate and quorate-native in dist, for CPython 3.11 and later.
-	@tools/build_wheels.sh $(VENV)
+wheels: $(VENV)/.installed native  ## Build the wheel in dist, for CPython 3.11 and later on Linux with this processor.
+	@rm -rf dist && $(BIN)/python -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir dist . && ls dist
 
 # Without a Rust toolchain (exit code 3) the tests run in Python, except in CI.
 with_native = tools/build_native.sh $(VENV) $(1) || { [ $$? = 3 ] && [ "$$CI" != true ] && export QUORATE_NATIVE=0; } &&
@@ -145,7 +147,7 @@ chaos: $(VENV)/.installed packages-for-chaos  ## Ten minutes of kills, pauses, c
 	nice -n 10 $(BIN)/quorate chaos --seconds 600 $(ARGS)
 
 fuzz: $(VENV)/.installed-for-development  ## Ten minutes of bytes that nobody meant, for all that reads some; ARGS="--seconds 60 replica" chooses.
-	@$(BIN)/python -c 'import atheris' 2>/dev/null || $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[fuzz]' || true
+	@$(BIN)/python -c 'import atheris' 2>/dev/null || $(INSTALL_QUORATE) '.[fuzz]' || true
 	cd tests && ../$(BIN)/python -m fuzz.run $(ARGS)
 
 .PHONY: like-python
@@ -246,12 +248,12 @@ clean:  ## Remove the virtual environment and what tools have cached. Clusters' 
 
 $(VENV)/.installed: pyproject.toml | $(BIN)/python
 	@echo "installing Quorate and its dependencies into $(VENV)"
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable .
+	@$(INSTALL_QUORATE) .
 	@touch $@
 
 $(VENV)/.installed-for-development: pyproject.toml requirements.lock | $(BIN)/python
 	@echo "installing Quorate, its dependencies and its tests' into $(VENV)"
-	@$(LOCKED) $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[test,bench]'
+	@$(LOCKED) $(INSTALL_QUORATE) '.[test,bench]'
 	@touch $@ $(VENV)/.installed
 
 # Fill the bytecode cache once, so that the workers do not all compile the tests. The test run reports collection errors.

@@ -14,15 +14,15 @@ profile=$2
 built=$environment/.native-built  # has the profile
 [ "${QUORATE_NATIVE:-1}" != 0 ] || exit 0
 
-is_up_to_date() {
-  [ -e "$built" ] && [ "$(<"$built")" = "$profile" ] &&
-    [ -z "$(find native/src native/Cargo.{toml,lock} native/{pyproject.toml,*.pyi} -newer "$built" -type f -print -quit)" ]
+is_up_to_date() {  # pip may have replaced or removed the library since
+  local library=("$environment"/lib/python*/site-packages/quorate_native/__init__.abi3.so)
+  [ -e "$built" ] && [ "$(<"$built")" = "$profile" ] && [ -e "${library[0]}" ] &&
+    [ -z "$(find native/src native/Cargo.{toml,lock} "${library[0]}" -newer "$built" -type f -print -quit)" ]
 }
 
-has_toolchain() {  # PyO3 needs Rust 1.85
-  local version
-  version=$(rustc --version 2>/dev/null | sed -nE 's/^rustc 1\.([0-9]+)\..*/\1/p')
-  [ "${version:-0}" -ge 85 ] && type -P cargo >/dev/null && type -P cc >/dev/null
+build() {
+  status=0
+  "$environment/bin/python" native/build_extension.py "$profile" || status=$?
 }
 
 remedy() {
@@ -42,17 +42,13 @@ give_up() {
 
 if is_up_to_date; then exit 0; fi
 [ "$(uname)" = Linux ] || give_up 3 "It needs Linux."
-if ! has_toolchain && can_install; then
+rm -f "$built"
+build
+if [ $status = 3 ] && can_install; then
   echo "Installing Rust for the native extension. To skip this, press Ctrl-C and run make with QUORATE_NATIVE=0."
   apt_install $(rust_packages build) || true
-  hash -r
+  build
 fi
-has_toolchain || give_up 3 "It needs Rust 1.85 or later and a C compiler: $(remedy), then run make again."
-
-echo "Building the native extension ($profile). The first build takes two to three minutes on two cores."
-echo "To start at once without it, press Ctrl-C and run make with QUORATE_NATIVE=0."
-rm -f "$built"
-"$environment/bin/python" -m pip install --quiet --disable-pip-version-check --constraint requirements.lock maturin &&
-  VIRTUAL_ENV=$environment "$environment/bin/maturin" develop --profile "$profile" --locked --manifest-path native/Cargo.toml ||
-  give_up 1 "The build failed with the error above. Correct that, then run make again."
+[ $status != 3 ] || give_up 3 "It needs Rust 1.85 or later and a C compiler: $(remedy), then run make again."
+[ $status = 0 ] || give_up 1 "Run make again once it can be built."
 echo "$profile" >"$built"

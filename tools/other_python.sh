@@ -39,7 +39,7 @@ if ! [[ $own/.installed -nt requirements.lock && $own/.installed -nt pyproject.t
   [ -z "${LOWEST:-}" ] || PIP_CONSTRAINT= "${pip[@]}" --only-binary :all: ${needed//>=/==}
   lowest_pydantic=$(grep -oP '"pydantic>=\K[0-9.]+' pyproject.toml)
   [ -z "${LOWEST:-}" ] || PIP_CONSTRAINT= "${pip[@]}" --only-binary :all: "pydantic==$lowest_pydantic"
-  "${pip[@]}" --no-deps --editable .
+  QUORATE_NATIVE=0 "${pip[@]}" --no-deps --editable .
   touch "$own/.installed"
 fi
 

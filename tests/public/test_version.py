@@ -1,4 +1,4 @@
-"""The version tells this release from earlier ones, and is the same in both packages."""
+"""The version tells this release from earlier ones, and is the crate's too."""
 
 import tomllib
 from pathlib import Path
@@ -17,12 +17,9 @@ def test_no_earlier_release_has_this_version() -> None:
     assert RELEASE not in RELEASES.values()
 
 
-def test_both_packages_have_one_version() -> None:
-    project, crate, lock = (
-        tomllib.loads((NATIVE / name).read_text()) for name in ("pyproject.toml", "Cargo.toml", "Cargo.lock")
-    )
+def test_the_crate_has_the_version_of_the_package() -> None:
+    crate, lock = (tomllib.loads((NATIVE / name).read_text()) for name in ("Cargo.toml", "Cargo.lock"))
     (locked,) = (package for package in lock["package"] if package["name"] == "quorate-native")
-    assert project["project"]["version"] == quorate.__version__
     assert crate["package"]["version"] == locked["version"] == RELEASE, "the crate is never published, and has no .dev"
 
 

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 import tomllib
+import venv
 from pathlib import Path
 
 import pytest
@@ -30,22 +31,23 @@ def program(path, text):
 
 @pytest.fixture
 def build(tmp_path):
-    """Runs tools/build_native.sh with a Rust that is new enough, and a maturin that does what it is told."""
-    tools = tmp_path / "bin"
-    for name in ("python", "cargo", "cc"):
-        program(tools / name, "true")
+    """Runs tools/build_native.sh for a new environment, with a Rust that is new enough. Its cargo first runs a command,
+    and then builds a library that contains the profile's name."""
+    tools, library = tmp_path / "tools", tmp_path / "libquorate_native.so"
+    venv.create(tmp_path, symlinks=True)
+    program(tools / "cc", "true")
     program(tools / "rustc", "echo rustc 1.85.1")
     program(tools / "uname", "echo Linux")
 
-    def build(maturin, *arguments):
-        program(tools / "maturin", maturin)
+    def build(command, *arguments):
+        program(tools / "cargo", f"""{command}; echo "$4" >{library}; echo '{{"filenames": ["{library}"]}}'""")
         return run("tools/build_native.sh", str(tmp_path), *arguments, PATH=f"{tools}:{os.environ['PATH']}")
 
     return build
 
 
 def test_a_build_shows_its_output_and_fails_with_the_compiler(build):
-    failed = build("echo no such crate >&2; false", "checked")
+    failed = build("echo no such crate >&2; exit 3", "checked")
     assert (failed.returncode, "no such crate" in failed.stderr) == (1, True)
     assert "QUORATE_NATIVE=0" in failed.stdout
 
@@ -53,8 +55,9 @@ def test_a_build_shows_its_output_and_fails_with_the_compiler(build):
 @pytest.fixture
 def make_without_rust(tmp_path):
     """Runs make as a user without root and Rust, with a `quorate` and a `pytest` that print their environment."""
-    tools = tmp_path / "bin"
-    for name, text in {"python": "", "id": "echo 1000", "rustc": "false", "quorate": "env", "pytest": "env"}.items():
+    (tools := tmp_path / "bin").mkdir()
+    (tools / "python").symlink_to(sys.executable)
+    for name, text in {"id": "echo 1000", "rustc": "false", "quorate": "env", "pytest": "env"}.items():
         program(tools / name, text)
     for name in (".installed", ".installed-for-development"):
         (tmp_path / name).touch()
@@ -95,8 +98,18 @@ def test_each_test_is_in_one_tier(tmp_path):
 
 def test_each_profile_gets_its_own_build(build, tmp_path):
     for profile in ("checked", "checked", "release"):
-        assert build(f'echo "$3" >>{tmp_path}/calls', profile).returncode == 0
+        assert build(f'echo "$4" >>{tmp_path}/calls', profile).returncode == 0
     assert (tmp_path / "calls").read_text().split() == ["checked", "release"]
+
+
+def test_a_library_that_pip_has_replaced_or_removed_is_built_again(build, tmp_path):
+    build("true", "checked")
+    (library,) = tmp_path.glob("lib/*/site-packages/quorate_native/*")
+    library.write_text("release\n")
+    os.utime(library, (later := library.stat().st_mtime + 3600, later))
+    assert (build("true", "checked").returncode, library.read_text()) == (0, "checked\n")
+    library.unlink()
+    assert (build("true", "checked").returncode, library.read_text()) == (0, "checked\n")
 
 
 def test_the_tests_of_the_native_extension_are_not_skipped_unasked(tmp_path):

@@ -1,8 +1,8 @@
 """Detects the native extension, and decides whether to use it.
 
-It is the optional package `quorate-native`, in the folder `native`. Each of its parts does the work of a Python module,
-with the same results to the byte, so replicas with and without it can form one cluster. A module that has such a part
-chooses once, when it is imported:
+It is the module `quorate_native`, which pip builds from the folder `native` if there is a Rust toolchain. Each of its
+parts does the work of a Python module, with the same results to the byte, so replicas with and without it can form one
+cluster. A module that has such a part chooses once, when it is imported:
 
     if native.is_used:
         from quorate_native import Table
@@ -33,6 +33,8 @@ def _why_not() -> str | None:
         import quorate_native
     except ImportError as error:
         return "it is not installed" if error.name == "quorate_native" else f"it cannot be loaded: {error}"
+    if not hasattr(quorate_native, "INTERFACE"):  # an uninstall has left its folder behind
+        return "it is not installed"
     if quorate_native.INTERFACE != INTERFACE:
         return "it was built for another version of Quorate"
     return None

@@ -52,19 +52,14 @@ def test_a_replica_by_itself_says_it_in_its_log(without_extension, tmp_path, hel
     [
         (
             {"url": "https://example.org/q.git", "vcs_info": {"vcs": "git", "commit_id": "abc"}},
-            ["quorate-native @ git+https://example.org/q.git@abc#subdirectory=native"],
+            ["--no-cache-dir", "git+https://example.org/q.git@abc"],
         ),
-        ({"url": "file:///a%20b", "dir_info": {"editable": True}}, ["/a b/native"]),
-        (
-            {"url": "file:///dist/quorate-0.2.0-py3-none-any.whl", "archive_info": {}},
-            ["--no-index", "--find-links", "/dist", "quorate-native"],
-        ),
-        (None, ["--no-index", "--find-links", "FOLDER_OF_THE_WHEELS", "quorate-native"]),
+        ({"url": "file:///a%20b", "dir_info": {}}, ["/a b"]),
+        ({"url": "file:///a", "dir_info": {"editable": True}}, ["--editable", "/a"]),
+        ({"url": "file:///dist/quorate-0.2.0-py3-none-any.whl", "archive_info": {}}, ["/PATH/OF/A/CLONE"]),
+        (None, ["/PATH/OF/A/CLONE"]),
     ],
 )
-def test_the_extension_is_installed_from_where_quorate_came(origin, wanted, monkeypatch):
-    pip = [sys.executable, "-m", "pip", "install"]
-    monkeypatch.delitem(sys.modules, "quorate_native", raising=False)
+def test_quorate_is_installed_again_from_where_it_came(origin, wanted):
+    pip = [sys.executable, "-m", "pip", "install", "--force-reinstall", "--no-deps"]
     assert shlex.split(install_command(json.dumps(origin))) == [*pip, *wanted]
-    monkeypatch.setitem(sys.modules, "quorate_native", sys)  # one that was built for another version
-    assert shlex.split(install_command(json.dumps(origin))) == [*pip, "--force-reinstall", *wanted]

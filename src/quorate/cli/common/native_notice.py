@@ -7,7 +7,6 @@ import logging
 import os
 import shlex
 import sys
-from pathlib import PurePosixPath
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
@@ -24,8 +23,8 @@ def tell_if_native_is_missing() -> None:
     if _is_due():
         click.echo(
             f"warning: Quorate runs without its native extension, several times slower: {native.why_not}.\n"
-            f"  Install it (QUORATE_NATIVE=0 silences this): {install_command(_origin())}\n"
-            "  Building it needs Linux, Rust 1.85 or later and a C compiler; `make wheels` builds its wheel.",
+            "  With Rust 1.85 or later and a C compiler, this adds it (QUORATE_NATIVE=0 silences the warning):\n"
+            f"  {install_command(_origin())}",
             err=True,
         )
 
@@ -38,22 +37,19 @@ def log_if_native_is_missing() -> None:
 
 
 def install_command(origin: str | None) -> str:
-    """Return the pip command that installs the extension from the same source as Quorate.
+    """Return the pip command that installs Quorate again from the same source, which builds the extension.
 
     *origin* is the content of Quorate's `direct_url.json` (PEP 610). The command never uses a package index, where
-    anybody could publish a package with the extension's name.
+    anybody could publish a package with Quorate's name.
     """
     match json.loads(origin or "null"):
         case {"url": url, "vcs_info": {"vcs": vcs, "commit_id": commit}}:
-            wanted = [f"quorate-native @ {vcs}+{url}@{commit}#subdirectory=native"]
-        case {"url": url, "dir_info": _}:
-            wanted = [str(_path_of(url) / "native")]
-        case {"url": url} if url.startswith("file:") and url.endswith(".whl"):
-            wanted = ["--no-index", "--find-links", str(_path_of(url).parent), "quorate-native"]
-        case _:
-            wanted = ["--no-index", "--find-links", "FOLDER_OF_THE_WHEELS", "quorate-native"]
-    replace = ["--force-reinstall"] * ("quorate_native" in sys.modules)  # another build may have the same version
-    return shlex.join([sys.executable, "-m", "pip", "install", *replace, *wanted])
+            wanted = ["--no-cache-dir", f"{vcs}+{url}@{commit}"]  # pip has kept the wheel that lacks the extension
+        case {"url": url, "dir_info": folder}:
+            wanted = [*["--editable"] * folder.get("editable", False), unquote(urlsplit(url).path)]
+        case _:  # a wheel cannot be built again
+            wanted = ["/PATH/OF/A/CLONE"]
+    return shlex.join([sys.executable, "-m", "pip", "install", "--force-reinstall", "--no-deps", *wanted])
 
 
 def _is_due() -> bool:
@@ -68,7 +64,3 @@ def _origin() -> str | None:
     from importlib.metadata import distributions  # slow to import, and seldom needed
 
     return next((found.read_text("direct_url.json") for found in distributions(name="quorate")), None)
-
-
-def _path_of(url: str) -> PurePosixPath:
-    return PurePosixPath(unquote(urlsplit(url).path))
