@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import json
 import os
 import re
@@ -182,10 +183,11 @@ class RunningCluster:
         return code
 
     def end_without_checkpoint(self) -> None:
-        """Stop the replicas in order, but with two signals, so that they have batches to replay."""
+        """Stop the replicas in order, but with two signals, so that they have batches to replay. Both go to the main
+        thread: another one might take the second so late that the checkpoint is made."""
         for number in (signal.SIGSTOP, signal.SIGINT, signal.SIGTERM, signal.SIGCONT):
             for pid in self.pids().values():
-                os.kill(pid, number)
+                assert ctypes.CDLL(None).tgkill(pid, pid, number) == 0
         eventually(lambda: not any(map(is_alive, self.pids().values())), "the end of the replicas")
         self.destroy()
 
