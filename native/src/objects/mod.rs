@@ -35,7 +35,7 @@ const RETURNED: [u8; 3] = [0x92, 2, 0x91];
 
 type Plans = HashMap<String, HashMap<String, Plan>>;
 
-/// `objects.values.typed.have_types_in_python`.
+/// `objects.values.converters.have_types_in_python`.
 #[pyfunction]
 pub fn have_types(values: Object<'_>, types: Bound<'_, PyFrozenSet>) -> PyResult<bool> {
     let mut accepted = std::ptr::null_mut(); // `types` keeps it alive
