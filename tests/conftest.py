@@ -23,6 +23,7 @@ from quorate import native
 from quorate.config import Settings
 from quorate.folders.creation import create_cluster
 from quorate.folders.folder import ClusterFolder
+from quorate.objects.code.modules import Modules
 from quorate.objects.determinism import agreed_values, interception
 from support.deadlines import scaled
 
@@ -80,8 +81,9 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 
 @pytest.fixture(scope="module", autouse=True)
 def without_temporary_modules(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """Forget the modules that a file's tests have written and imported, as other files use the same names."""
+    """Forget the modules that a file's tests have written, and their finder: other files use the same names."""
     yield
+    sys.meta_path[:] = [finder for finder in sys.meta_path if not isinstance(finder, Modules)]
     temporary = str(tmp_path_factory.getbasetemp())
     for name, module in list(sys.modules.items()):
         if isinstance(module, ModuleType) and str(vars(module).get("__file__")).startswith(temporary):
