@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -11,6 +10,7 @@ from msgspec.structs import replace
 
 from quorate.admin import founding
 from quorate.admin.backups import warn_of_libraries
+from quorate.admin.state_format import accept_lost_checks
 from quorate.admin.ui import UI
 from quorate.auth.chain import follow
 from quorate.backup.certificate import fingerprint
@@ -146,9 +146,7 @@ def endorse(
     return successor, founding.endorsers(old, successor), founding.endorsements_needed(old)
 
 
-def restore(
-    backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI, on_lost_checks: Callable[[Sequence[str]], None]
-) -> tuple[ReplicaFolder, First]:
+def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) -> tuple[ReplicaFolder, First]:
     """Restore one replica from *backup* into the cluster of *file*. Return its folder and the initial checkpoint.
 
     *wanted* is the expected fingerprint of *file*. `cluster.toml` is replaced last, so an interruption leaves the old
@@ -173,7 +171,7 @@ def restore(
         try:
             with ui.progress("restoring", 1) as report, first_checkpoint(backup, anchor, new, folder, report) as first:
                 refuse_other_state(first, beginning, str(backup))
-                on_lost_checks(first.lost_checks)
+                accept_lost_checks(first.lost_checks, ui)
                 _review_clients(first, folder, ui)
                 restore_own(replica, first)
             founding.certify_self(folder, key_pair, new, replica.member.name)

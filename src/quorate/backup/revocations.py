@@ -6,7 +6,6 @@ A replica's folder knows them from its log. An administrator's folder has a list
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -28,6 +27,7 @@ from quorate.host.writing import replace_file
 from quorate.messages.access import Grant, decode_rows
 from quorate.messages.approvals import DIGITS
 from quorate.messages.records import CheckpointRecord
+from quorate.runtime.lifetime import MARKER_FILE, has_started
 from quorate.services.counter import CounterService
 
 REVOKED_FILE: Final = "revoked"
@@ -39,18 +39,16 @@ def revocations_known_to(folder: Path, confirm: Callable[[str], object]) -> set[
 
     *confirm* is asked if more than f of their logs cannot be read, as the others may lack a revocation.
     """
-    revoked, replicas, unreadable = _listed(folder), [], []
-    for path in replica_folders(folder.parent) if folder.name == CLIENT_FOLDER else [folder]:
-        with suppress(ConfigurationError):  # it is no replica's
-            replicas.append(load_copy(path, identify(path).public_key))
-    for replica in replicas:
+    paths = replica_folders(folder.parent) if folder.name == CLIENT_FOLDER else [folder]
+    revoked, unreadable = _listed(folder), []
+    for path in paths:
         try:
-            revoked.update(_logged(read_log(replica)))
-        except FileNotFoundError:
-            continue  # a folder without a log knows nothing
+            revoked.update(_known_to_replica(path))
         except (BackupRefused, ConfigurationError, MalformedMessage, StorageDamaged, OSError):
-            unreadable.append(str(replica.path))
-    if unreadable and len(unreadable) > quorums_of(len(replicas)).faults:
+            if (path / MARKER_FILE).exists() and identify(path).is_present:  # it has run, and has not left
+                unreadable.append(str(path))
+    members = sum(identify(path).is_present for path in paths)
+    if unreadable and len(unreadable) > quorums_of(members).faults:
         confirm(f"Go on, although revoked keys may be let in again, as no log can be read in {', '.join(unreadable)}?")
     return revoked
 
@@ -84,6 +82,17 @@ def _listed(folder: Path) -> set[bytes]:
         return set()
     except (OSError, ValueError) as error:
         raise ConfigurationError(f"{path} cannot be read as a list of public keys: {error}; correct it") from None
+
+
+def _known_to_replica(path: Path) -> Iterable[bytes]:
+    replica = load_copy(path, identify(path).public_key)
+    try:
+        return _logged(read_log(replica))
+    except FileNotFoundError:
+        configuration = replica.configuration
+        if configuration.settings.durability != "memory" and has_started(path, configuration.incarnation):
+            raise
+        return ()
 
 
 def _logged(log: Log) -> Iterator[bytes]:

@@ -313,7 +313,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
 @click.option("--adopt", is_flag=True, help="Continue with the service's current code, even if results differ.")
 @click.option("--accept-loss", is_flag=True, help="Restore a backup that may lack acknowledged operations.")
-@click.option("--yes", is_flag=True, help="Accept lost checks, unreadable revocations, or other libraries in a replay.")
+@click.option("--yes", is_flag=True, help="Accept lost checks or revocations, or other libraries in a replay.")
 @_json
 @passphrase_option
 def restore(
@@ -366,8 +366,8 @@ def restore(
         raise ConfigurationError("--certified, --skip and --adopt are for one backup: name its file")
     losses, ui = Terminal(as_json, accept_loss, "--accept-loss"), Terminal(as_json, yes)
     if cluster is not None:
-        others = *options, keys, before, live, certified, skip, adopt
-        _restore_own(file, directory, cluster, wanted, losses, ui, as_json, others)
+        others = *options, keys, before, live, certified, skip, adopt, accept_loss
+        _restore_own(file, directory, cluster, wanted, ui, as_json, others)
     elif is_replicas_folder(directory):
         raise ConfigurationError(
             f"{directory} is a replica's folder: name the folder of a whole cluster, or give --cluster"
@@ -488,7 +488,6 @@ def _restore_own(
     folder: Path,
     cluster: Path,
     wanted: str | None,
-    losses: Terminal,
     ui: Terminal,
     as_json: bool,
     others: tuple[object, ...],
@@ -496,7 +495,7 @@ def _restore_own(
     if any(others):
         raise ConfigurationError(f"{cluster} says how it is restored: leave out the other options")
     with signals_as_ctrl_c():
-        replica, first = refounding.restore(file, folder, cluster, wanted, losses, partial(accept_lost_checks, ui=ui))
+        replica, first = refounding.restore(file, folder, cluster, wanted, ui)
     begun = fingerprint(replica.configuration)
     if as_json:
         more = {"backup": summary_as_object(file, first.summary), **differences_as_json(first.different)}

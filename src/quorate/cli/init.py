@@ -155,6 +155,8 @@ def init(
 def _refuse_options_without_effect(context: click.Context) -> None:
     if context.params["clients"]:
         raise ConfigurationError("--client is for --renew-certificates; `quorate client add` adds a client")
+    if context.params["yes"]:
+        raise ConfigurationError("--yes is for --renew: leave it out")
     has_passphrase = context.get_parameter_source("passphrase_file") is ParameterSource.COMMANDLINE
     if has_passphrase and not context.params["encrypt_keys"]:
         raise ConfigurationError("--passphrase-file encrypts nothing by itself: add --encrypt-keys, or leave it out")

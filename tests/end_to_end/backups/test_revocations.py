@@ -57,7 +57,13 @@ def test_a_restore_keeps_what_the_logs_know(start):
     assert sorted(row["name"] for row in rows if row["revoked_at"]) == ["early", "late"]
 
 
-def test_logs_that_may_hide_a_revocation_need_a_yes(start):
+def overwrite(log):
+    with log.open("r+b") as file:
+        file.write(b"damaged" * 1000)
+
+
+@pytest.mark.parametrize("lose", [overwrite, Path.unlink])
+def test_logs_that_may_hide_a_revocation_need_a_yes(start, lose):
     init()
     cluster = start()
     done("backup", "shop", "old.backup")
@@ -65,8 +71,7 @@ def test_logs_that_may_hide_a_revocation_need_a_yes(start):
     cluster.end(signal.SIGTERM)
     Path("shop/client", REVOKED_FILE).unlink()
     for log in Path("shop/replica-0/storage").rglob("*.log"):
-        with log.open("r+b") as file:
-            file.write(b"damaged" * 1000)
+        lose(log)
     incarnation = load_configuration(Path("shop/client")).incarnation
 
     for line in ("restore old.backup shop --replace", "init shop --renew", "up shop --fresh --no-gateway"):
@@ -76,6 +81,17 @@ def test_logs_that_may_hide_a_revocation_need_a_yes(start):
         assert load_configuration(Path("shop/client")).incarnation == incarnation
     assert admitted_by("old.backup", "new", "--keys", "shop", "--yes") == ["application", "client", "client-2"]
     assert "application (" in done("init", "shop", "--renew", "--yes")
+
+
+def test_only_a_replica_that_has_run_may_hide_a_revocation(start):
+    init()
+    assert revocations_known_to(Path("shop/client"), pytest.fail) == set()
+    start().end(signal.SIGTERM)
+    Path("shop/replica-0/cluster.toml").write_text("damaged")
+    questions = []
+    revocations_known_to(Path("shop/client"), questions.append)
+    assert "no log can be read in shop/replica-0" in questions[0]
+    assert "--yes is for --renew" in done("init", "other", "--yes", code=2)
 
 
 def test_a_restore_to_the_past_keeps_what_later_increments_know(start):
@@ -154,4 +170,4 @@ def test_a_joint_restore_asks_before_it_admits_a_revoked_key(start):
 
     restore = "restore", "old.backup", "shop/replica-0", "--cluster", "next.toml"
     assert "the keys of laptop were revoked since" in done(*restore, code=1)
-    assert "laptop (" in done(*restore, "--accept-loss")
+    assert "laptop (" in done(*restore, "--yes")

@@ -207,7 +207,8 @@ class LocalMachines:
             summary = json.loads(await self.run("backup", *map(self._folder, replicas), file, "--replace", "--json"))
             if summary["may_be_missing"] is None:
                 break
-        await self.run("restore", file, self._cluster.path, "--replace", "--accept-loss")  # the checker judges that
+        # The checker judges what was lost.
+        await self.run("restore", file, self._cluster.path, "--replace", "--accept-loss", "--yes")
         for name in (*CLIENTS[1:], *GATEWAYS):
             shutil.copy(self._cluster.client() / CLUSTER_FILE, self._cluster.path / name)
         await self.start_all(members)
