@@ -74,10 +74,7 @@ def refuse_mistakes(service: str) -> None:
 
 
 def _describe_mistakes(module: str, mistakes: Sequence[str]) -> str:
-    return (
-        f"nothing was changed: replicas would disagree about the classes of {module}. {'. '.join(mistakes)}. "
-        "If what a class reads from its machine affects no result or field, put `@quorate.local_values` above it"
-    )
+    return f"nothing was changed: replicas would disagree about the classes of {module}. {'. '.join(mistakes)}"
 
 
 async def review(client: AsyncClient, version: str, timeout: float) -> list[str]:
@@ -180,8 +177,9 @@ async def checks_lost_by_format(client: AsyncClient, timeout: float) -> list[str
     path, fetched = module_of(service), []
     if path is None or Archive(path).find(catalogue.version) is None:
         fetched = await Fetcher(client, secrets.randbits(63)).sources(catalogue.version)
-    lost = checks_lost_in_format_7(service, catalogue.version, {file_name(one): one for one in fetched})
-    return lost if catalogue.version_format == features.DECLARED_CHECKS else []
+    sources = {file_name(one): one for one in fetched}
+    has_checks = catalogue.version_format == features.DECLARED_CHECKS
+    return checks_lost_in_format_7(service, catalogue.version, sources, has_checks=has_checks)
 
 
 def accept_losses(plan: Plan, ui: UI) -> bool:

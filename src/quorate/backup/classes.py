@@ -217,7 +217,7 @@ def lost_checks(service: ObjectsService, name: str) -> list[str]:
     try:
         return declarations.lost_checks(service.versions.class_infos(version))
     except NotReady:
-        return checks_lost_in_format_7(name, version, service.class_sources())
+        return checks_lost_in_format_7(name, version, service.class_sources(), has_checks=True)
 
 
 def end_with(service: ObjectsService, name: str, adopts: bool, made: FilePath | None) -> None:

@@ -124,9 +124,11 @@ def refuse_unenforceable(name: str) -> None:
         raise ConfigurationError(f"service {name!r}: {'; '.join(problems)}")
 
 
-def checks_lost_in_format_7(name: str, version: str, sources: Mapping[str, bytes]) -> list[str]:
-    """Name the classes of records that lose a check if this version, which began in state format 6, goes on in format
-    7. *sources* are archived files by name, beside those on this machine. Raises ConfigurationError if it cannot go on.
+def checks_lost_in_format_7(name: str, version: str, sources: Mapping[str, bytes], *, has_checks: bool) -> list[str]:
+    """Name the classes of records that lose a check if this version goes on in state format 7. Only one that began in
+    format 6 *has_checks*. *sources* are archived files by name, beside those on this machine.
+
+    Raises ConfigurationError if the version cannot go on.
     """
     search_current_folder()
     path = source_of(name) or Path(f"{name.replace('.', '/')}.py").absolute()
@@ -135,7 +137,7 @@ def checks_lost_in_format_7(name: str, version: str, sources: Mapping[str, bytes
         versions.archive.held = sources
         lost = lost_checks(versions.class_infos(version))
     except (NotReady, OSError) as error:
-        return [f"stored records may no longer run their validators when a method changes them. To name them: {error}"]
+        return [f"it is unknown whether the classes in force load again at the switch, and keep their checks: {error}"]
     try:
         versions.load_again(version)
     except NotReady as error:
@@ -143,7 +145,7 @@ def checks_lost_in_format_7(name: str, version: str, sources: Mapping[str, bytes
             f"nothing was changed: at the switch, running replicas import the classes again, and then {error}. "
             f"Make importing twice work, run `quorate upgrade DIR {name}`, and repeat this command"
         ) from error
-    return lost
+    return lost if has_checks else []
 
 
 def try_version(name: str, path: Path) -> dict[str, ClassInfo]:

@@ -84,7 +84,13 @@ def test_a_version_that_the_switch_cannot_import_again_is_refused_before_it(monk
     source = "import sys\nassert 'calls' not in sys.metrics, 'a duplicate'\nsys.metrics.add('calls')\n"
     (path := Path("metered.py").absolute()).write_text(source + Path("hotel.py").read_text())
     with pytest.raises(ConfigurationError, match=r"nothing was changed.*a duplicate.*`quorate upgrade DIR metered`"):
-        checks_lost_in_format_7("metered", stage(path), {})
+        checks_lost_in_format_7("metered", stage(path), {}, has_checks=False)
+
+
+def test_a_version_that_cannot_be_loaded_needs_a_yes_although_it_has_no_checks():
+    (path := Path("plotted.py").absolute()).write_text("import a_library_of_the_replicas\n")
+    (line,) = checks_lost_in_format_7("plotted", stage(path), {}, has_checks=False)
+    assert "a_library_of_the_replicas" in line
 
 
 @pytest.mark.processes

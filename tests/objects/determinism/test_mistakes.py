@@ -16,7 +16,7 @@ import pytest
 import quorate
 from quorate import features
 from quorate.objects.determinism.agreed_values import PATCHES
-from quorate.objects.determinism.static_analysis import examine
+from quorate.objects.determinism.static_analysis import examine, mistakes_in
 from quorate.runtime.interrupts import _is_in_user_code
 from quorate.testing import LocalCluster
 
@@ -182,6 +182,12 @@ def test_local_values_opts_out(bank_of, body):
     bank = bank_of(method(body), HEAD.replace("@quorate.replicated", "@quorate.local_values\n@quorate.replicated"))
     bank["a"].act()
     assert not any(one.is_sure for one in examine(bank.path.read_text()))
+
+
+@pytest.mark.parametrize(("body", "can_opt_out"), [("os.getenv('LANG')", True), ("global total; total += 1", False)])
+def test_a_refusal_names_local_values_only_where_that_helps(bank_of, body, can_opt_out):
+    (mistake,) = mistakes_in({"bank.py": bank_of(method(body), HEAD).path.read_bytes()})
+    assert ("local_values" in mistake.remedy) == can_opt_out
 
 
 @pytest.mark.parametrize("body", ["return id(self)", "self.note = id(self)", "return [{id(self): 1}]"])

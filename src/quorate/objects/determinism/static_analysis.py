@@ -110,6 +110,7 @@ _OF_COLLECTIONS: Final = frozenset({*dir(dict), *dir(list), *dir(set)})
 _HOOKS: Final = ("__init__", "__post_init__", "__attrs_post_init__", "model_post_init")
 _FROZEN: Final = re.compile(r"\bfrozen\b(?!\W+False)|\bNamedTuple\b")
 _NOT_OUTSIDE: Final = "use a field, or a function with functools.cache for a cache"
+_OPT_OUT: Final = "or put `@quorate.local_values` above the class, if this affects no result or field"
 _A_COPY: Final = "but a value that was stored or sent is a copy"
 _ORDER: Final = ("depends on the order of a set, which differs from process to process", "use sorted(...)")
 
@@ -133,7 +134,11 @@ def mistakes_in(sources: Mapping[str, bytes]) -> list[Finding]:
         with suppress(SyntaxError, ValueError, RecursionError):
             tree_of(source)
             parsed[file] = source
-    return [finding for finding in examine_files(parsed) if finding.is_sure]
+    return [
+        one if one.remedy == _NOT_OUTSIDE else one._replace(remedy=f"{one.remedy}; {_OPT_OUT}")
+        for one in examine_files(parsed)
+        if one.is_sure
+    ]
 
 
 def replicated_classes(sources: Mapping[str, str | bytes]) -> list[tuple[Outline, ast.ClassDef]]:
