@@ -55,7 +55,14 @@ PARTS: Final = {
         Part(
             "Classes",
             "Calls beside PySyncObj, and the cost of fields.",
-            [calls.beside_pysyncobj, calls.fields, application.payments, application.scans, application.fixture],
+            [
+                calls.beside_pysyncobj,
+                calls.fields,
+                application.payments,
+                application.scans,
+                application.pages,
+                application.fixture,
+            ],
             [calls.slow_read, calls.once, http.beside_fastapi],
         ),
         Part(

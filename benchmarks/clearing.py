@@ -90,6 +90,10 @@ class ClearingHouse:
         return sum((one.amount for one in self.payments.values() if one.status is Status.SETTLED), Decimal(0))
 
     @quorate.reads
+    def page(self, first: int) -> list[Payment]:
+        return [self.payments[number] for number in range(first, first + 100)]
+
+    @quorate.reads
     def all_payments(self) -> list[Payment]:
         return list(self.payments.values())
 

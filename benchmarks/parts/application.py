@@ -21,6 +21,8 @@ from benchmarks.measurement import MeasurementFailed, Metric, Sample
 from benchmarks.rounds import Options, Rows, alternate
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
+from quorate.objects.engine.json_calls import encode_call
+from quorate.objects.wire.calls import Returned, decode_answer
 from quorate.services.loading import load_service
 from quorate.testing import LocalCluster
 
@@ -70,6 +72,10 @@ class Replica(LocalCluster):
         return result
 
     def _submit(self, operation: bytes, only_reads: bool, timeout: float | None) -> bytes:
+        return self.execute(operation)
+
+    def execute(self, operation: bytes) -> bytes:
+        """Return the service's answer."""
         return bytes(self._timed(partial(self.service.execute, operation)))
 
     def run_next_timer(self) -> None:
@@ -136,6 +142,19 @@ def scans(options: Options) -> Rows:
         }
         found = alternate(turns, options.rounds)
         yield found.row(f"a scan of nested {title}, for each", "scan", Metric.CPU, ("scan", "pickle.loads"))
+
+
+def pages(options: Options) -> Rows:
+    """A read of 100 payments as JSON, which the HTTP gateway asks for, beside the same for a Python client."""
+    _pay(replica := Replica(), 0, 1)
+    turns = {}
+    for name, method in (("JSON", "page.json"), ("Python", "page")):
+        call = partial(replica.execute, encode_call("ClearingHouse", "main", method, {"first": 1}))
+        if not isinstance(decode_answer(call()), Returned):
+            raise MeasurementFailed(f"the page for {name} was refused")
+        turns[name] = partial(replica.cost_of, partial(_repeat, call), _REPEATS)
+    found = alternate(turns, options.rounds)
+    yield found.row("a page of 100 nested models over HTTP", "JSON", Metric.CPU, ("JSON", "Python"))
 
 
 def _repeat(run: Callable[[], object]) -> None:

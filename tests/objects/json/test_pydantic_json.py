@@ -106,8 +106,8 @@ def test_a_field_of_a_plain_dataclass_in_a_model_keeps_its_constraint():
 def test_the_schema_has_the_aliases_where_names_would_be_misread():
     replica = Replica(cls := desk_for(Swapped | Invoice))
     schemas = call_json(replica, cls, "*schemas")["components"]
-    assert list(schemas["TaggedInvoice"]["properties"]) == ["amount", "net", "$type"]
-    assert list(schemas["TaggedInvoiceOutput"]["properties"]) == ["gross", "amount", "$type"]
+    assert list(schemas["TaggedInvoice"]["properties"]) == ["amount", "net", "$inexact", "$type"]
+    assert list(schemas["TaggedInvoiceOutput"]["properties"]) == ["gross", "amount", "$inexact", "$type"]
 
 
 @dataclass

@@ -230,11 +230,11 @@ class Event:
 @pytest.mark.parametrize(
     ("value", "inexact"),
     [
-        *((Loose(meta={"a": one}), ["meta"]) for one in (DAY, Decimal("1.10"), 2**60, (1, 2), Colour.RED, Event())),
-        (Loose(key=2**60, amount=0.1), ["key", "amount"]),
-        (Loose(pattern=re.compile("a", re.IGNORECASE), copy=DAY), ["pattern", "copy"]),
-        (Swapped(a=1, b=2), ["a", "b"]),
-        (Event(DAY, {"day": DAY}), ["when", "inside"]),
+        *((Loose(meta={"a": one}), "meta") for one in (DAY, Decimal("1.10"), 2**60, (1, 2), Colour.RED, Event())),
+        (Loose(key=2**60, amount=0.1), "key, amount"),
+        (Loose(pattern=re.compile("a", re.IGNORECASE), copy=DAY), "pattern, copy"),
+        (Swapped(a=1, b=2), "a, b"),
+        (Event(DAY, {"day": "2030-01-31"}), "when"),
         (Loose(meta={"a": [1, 0.1, "2030-01-31", None]}, key="1", pattern=re.compile("a"), copy=1), None),
         (Event("2030-01-31"), None),
     ],
@@ -246,6 +246,34 @@ def test_a_record_that_would_come_back_different_can_be_loaded_but_not_saved(val
     assert (read.pop("$inexact", None), refusal and refusal["errors"][0]["place"]) == (inexact, inexact and "value[0]")
     assert replica.open(cls, "a").load() == [value]
     assert call_json(replica, cls, "save", value=[read]) is None
+
+
+class DatedPair(NamedTuple):
+    count: int
+    day: Any
+
+
+@pytest.mark.parametrize(
+    ("hint", "value", "shown"),
+    [
+        (Dated, {"day": DAY}, {"day": "2030-01-31", "$inexact": "day"}),
+        (DatedPair, DatedPair(1, DAY), [1, "2030-01-31", {"$inexact": "day"}]),
+        (Event, Event("", {"day": DAY}), {"when": "", "inside": {"day": "2030-01-31", "$inexact": "day"}}),
+    ],
+)
+def test_a_typed_dict_and_a_named_tuple_are_marked_like_other_records(hint, value, shown):
+    replica, cls = desk_for(hint)
+    replica.open(cls, "a").put(value)
+    read, refusal = sent_back(replica, cls)
+    assert (read, replica.open(cls, "a").load()) == (shown, value)
+    assert "would come back as other values" in refusal["message"]
+
+
+def test_generated_clients_know_the_mark_of_a_record_that_may_have_it():
+    replica, cls = desk_for(Event | Cents)
+    schemas = call_json(replica, cls, "*schemas")["components"]
+    marked = {name for name, schema in schemas.items() if "$inexact" in schema["properties"]}
+    assert marked == {"TaggedEvent", "TaggedEventOutput", "Dated", "DatedOutput"}
 
 
 def test_a_result_is_read_back_only_if_it_is_in_doubt_and_can_be_saved(monkeypatch):
@@ -262,7 +290,7 @@ def test_a_result_is_read_back_only_if_it_is_in_doubt_and_can_be_saved(monkeypat
         def last(self) -> Event:
             return Event(DAY)
 
-    monkeypatch.delattr(results, "_read_back")
+    monkeypatch.delattr(results, "read_back")
     replica, row = Replica(Report), {"day": "2030-01-31", "meta": {"a": [1]}}
     assert call_json(replica, Report, "add", row=row) == row
     assert call_json(replica, Report, "last") == {"when": "2030-01-31", "inside": None}
@@ -292,6 +320,41 @@ def test_each_result_can_be_sent_back(seed):
                 before, count = replica.open(cls, "a").load(), count + 1
                 assert (sent_back(replica, cls)[1], replica.open(cls, "a").load()) == (None, before), (hint, text)
     assert count > 20
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 10))])
+def test_a_result_has_the_same_json_as_its_copy(seed, monkeypatch):
+    random, cases = Random(seed), [*CASES, (Any, [Colour.RED, Status.OPEN, 2**70, "\ud800", float("nan"), Event(DAY)])]
+    cases += [(list[Loose | Event | None], [Loose(key=2**60), Loose(more=DAY), Event(DAY, {"day": DAY}), None])]
+    for hint, draw in (draw_annotation(random, []) for _ in range(20)):
+        cases.append((list[hint], [draw()[0] for _ in range(4)]))
+    for hint, value in cases:
+
+        @quorate.replicated
+        class Desk:
+            def save(self, value: hint) -> None: ...
+
+            def load(self) -> hint:
+                return value  # noqa: B023 - it is called in this iteration
+
+        with monkeypatch.context() as patch:
+            patch.setattr(results, "_DEPTH_MAX", 0)
+            of_copy = call_json(replica := Replica(Desk), Desk, "load")
+        assert json.dumps(call_json(replica, Desk, "load")) == json.dumps(of_copy), (hint, value)
+
+
+def test_a_result_that_contains_itself_or_has_too_many_parts_is_refused():
+    @quorate.replicated
+    class Maze:
+        def loop(self):
+            (rooms := []).extend([rooms, rooms])
+            return rooms
+
+        def grid(self):
+            return [[0] * 1001] * 1000
+
+    assert "contains itself" in call_json(Replica(Maze), Maze, "loop")["message"]
+    assert "return it in pages" in call_json(Replica(Maze), Maze, "grid")["message"]
 
 
 @pytest.mark.skipif(pydantic.VERSION < "2.12", reason="it always adds the slash")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import cache, cached_property, lru_cache
-from typing import Any, Final
+from typing import Any, Final, get_origin
 
 from quorate import features
 from quorate.errors import NotReady
@@ -17,14 +17,14 @@ from quorate.objects.determinism.agreed_values import PATCHES
 from quorate.objects.determinism.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
 from quorate.objects.determinism.own_modules import guard_modules
 from quorate.objects.engine.class_values import ClassValues
-from quorate.objects.engine.declarations import pydantic_types_in, records_within
+from quorate.objects.engine.declarations import pydantic_types_in
 from quorate.objects.engine.permissions import checks_of, kept_by, shortcuts_of
 from quorate.objects.schema.conversions import Stage
 from quorate.objects.schema.migrations import Catalogue, Declared, Migration, history_of_battery
 from quorate.objects.storage.stored import StoredClass
 from quorate.objects.validation.clocks import agree_on_time
 from quorate.objects.values import codec
-from quorate.objects.values.annotations import field_hints, is_pydantic_class
+from quorate.objects.values.annotations import field_hints, hints_within, is_pydantic_class
 from quorate.objects.values.instances import layout_of
 from quorate.objects.values.records import field_aliases
 from quorate.objects.values.renamed_fields import LostFields
@@ -168,10 +168,11 @@ class ClassRegistry:
 
     @cached_property
     def savable(self) -> frozenset[type]:
-        """The classes of the records that a client can pass to a method that writes."""
+        """The classes that a client can pass to a method that writes."""
         methods = (one for stored in self.classes.values() for one in stored.info.methods.values())
         hints = (hint for one in methods if not one.only_reads for hint in one.annotations.values())
-        return frozenset().union(*map(records_within, hints))
+        parts = (get_origin(part) or part for hint in hints for part in hints_within(hint, is_deep=True))
+        return frozenset(cls for cls in parts if isinstance(cls, type))
 
     def agree_on_time(self, infos: _ClassInfos) -> None:
         """Let pydantic's types for dates use the agreed time in these classes. It cannot be undone."""

@@ -22,7 +22,7 @@ from quorate.objects.engine.words import WORDS, bound_words
 from quorate.objects.json.from_json import PLACE, from_json
 from quorate.objects.json.pydantic_json import validate_json
 from quorate.objects.json.query import query_value, when_omitted
-from quorate.objects.json.results import write_json
+from quorate.objects.json.results import ResultWriter
 from quorate.objects.json.serializers import serialize, serializers_in
 from quorate.objects.rows import encode
 from quorate.objects.validation.validators import Validator
@@ -30,7 +30,7 @@ from quorate.objects.values import codec
 from quorate.objects.values.display import as_json_value, as_text
 from quorate.objects.values.forms import TEXT
 from quorate.objects.values.hints import TypeMismatch, type_of
-from quorate.objects.values.large_results import FILLER
+from quorate.objects.values.large_results import filler_for, is_long
 from quorate.objects.values.scopes import CollectingScope, Scope
 from quorate.objects.values.texts import MASK
 from quorate.objects.values.validation_errors import is_validation_error, list_errors
@@ -49,6 +49,10 @@ _MASKED_SECRETS: Final = [
 _PLAIN: Final = (int, str, bool, type(None))
 _OF_VALIDATORS: Final = (AttributeError, LookupError, TypeError, ValueError)
 """What a validator raises if it gets text where it expects an object or a number."""
+
+
+class _Encoded(bytes):
+    """A result that is encoded already."""
 
 
 class JsonMethod(Method):
@@ -152,22 +156,32 @@ class JsonMethod(Method):
         is_json = type(result) is self.returns.hint in _PLAIN and (type(result) is not int or result.bit_length() < 64)
         return result if is_json and self._serializer is None else call_nested(self._to_json, result)
 
+    def write_result(self, result: Any, write: Callable[[Any], bytes] = codec.write) -> bytes:
+        """Encode what `run` has returned."""
+        return bytes(result) if type(result) is _Encoded else super().write_result(result, write)
+
+    def _write(self, value: Any, scope: Scope | None) -> bytes:
+        return self.write_result(value, self._without_lost_fields(partial(codec.write, scope=scope)))
+
     def _to_json(self, result: Any) -> Any:
-        if self._registry.has_plain_records:
-            write = self._without_lost_fields(partial(codec.write, scope=(classes := CollectingScope())))
-            if (written := self.write_result(result, write)).startswith(FILLER):
-                return written
-            if self._serializer is None:
-                return write_json(written, self.returns, classes, self._registry.savable)
-            return serialize(
-                self._serializer, codec.read(written, Scope(classes.classes.values())), self._serializer.hint
-            )
+        if not self._registry.has_plain_records:
+            return self._to_json_in_format_6(result)
+        if is_long(result) and (filler := filler_for(result, codec.write)):
+            return filler
+        if self._serializer is not None:
+            written = self._write(result, scope := CollectingScope())
+            copy = codec.read(written, Scope(scope.classes.values()))
+            return serialize(self._serializer, copy, self._serializer.hint)
+        shown = (writer := ResultWriter(self._registry.savable, self._write)).convert(result, self.returns)
+        if not writer.has_copied:  # then it is shallow enough for every client
+            with suppress(OverflowError, UnicodeEncodeError):  # only the codec writes a huge integer or a surrogate
+                return _Encoded(encode(shown))
+        return shown
+
+    def _to_json_in_format_6(self, result: Any) -> Any:
         scope = CollectingScope() if self._hides_excluded else None
         if type(result) not in codec.ATOMS:
-            write = self._without_lost_fields(partial(codec.write, scope=scope))
-            if (written := self.write_result(result, write)).startswith(FILLER):
-                return written
-            result = codec.read(written, NO_CLASSES)
+            result = codec.read(self._write(result, scope), NO_CLASSES)
         return as_json_value(result, self.returns, may_abridge=False, classes=None if scope is None else scope.classes)
 
 

@@ -17,7 +17,7 @@ from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum, Flag
 from fractions import Fraction
-from functools import partial, reduce
+from functools import cache, partial, reduce
 from operator import or_
 from typing import Any, Final, NamedTuple, get_args
 from uuid import UUID
@@ -85,6 +85,7 @@ def from_json(declared: Type, value: Any, path: str) -> Any:
     return Reader().convert(declared, value, path)
 
 
+@cache
 def required_fields(record: Record) -> list[str]:
     """The fields that have no constant default. Replicas could not agree on one such as `uuid4`."""
     if issubclass(record.cls, dict) or (layout := layout_of(record.cls)) is None:
@@ -233,7 +234,8 @@ def _loss_by(declared: Type, value: Any, path: str) -> str:
     """Why a part of a result must not be sent back, or "". Pydantic's types, such as `SecretStr`, count as `Any`."""
     if type(value) is str and value == MASK and any(one.hint is Any for one in alternatives(declared)):
         return f"the stars at `{path}` may only stand for a secret: send the secret itself"
-    if type(value) is dict and INEXACT in value:
+    marked = value[-1] if type(declared) is Record and type(value) is list and value else value  # a named tuple
+    if type(marked) is dict and INEXACT in marked:
         return (
             f"the fields that `{path}.{INEXACT}` names would come back as other values, such as text for a date: "
             "annotate each with its one type, or remove that member to accept the change"
@@ -270,6 +272,7 @@ def has_tag(record: Record, value: Any) -> bool:
     return type(value) is dict and value.get(field) == tag
 
 
+@cache
 def constructor_parameters(record: Record) -> dict[str, str]:
     """The constructor's parameter for each field that has one."""
     if dataclasses.is_dataclass(record.cls):

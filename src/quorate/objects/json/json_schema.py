@@ -16,8 +16,9 @@ from enum import Enum, Flag
 from typing import Annotated, Any, Final, get_args, get_origin
 from uuid import UUID
 
-from quorate.objects.json.from_json import TEXT_FORMS, constructor_parameters, required_fields
+from quorate.objects.json.from_json import INEXACT, TEXT_FORMS, constructor_parameters, required_fields
 from quorate.objects.json.query import is_repeated, single_word, without_none
+from quorate.objects.json.round_trip import may_be_inexact
 from quorate.objects.json.serializers import AS_TEXT, serialized_fields, serializers_in, serializers_of
 from quorate.objects.values.annotations import excluded_fields, is_pydantic_class
 from quorate.objects.values.display import alternatives, as_json_value, is_text, tag_of
@@ -185,6 +186,8 @@ class Schemas:
             required = [*(constructor_parameters if is_complete else required_fields)(record)]
             if issubclass(record.cls, tuple):
                 return _tuple([*fields.values()], len(required), ", ".join(fields))
+            if self._uses_serializers and may_be_inexact(record):  # so that generated clients send it back
+                fields[INEXACT] = _TEXT | {"description": "The fields that would come back as other values."}
             if is_tagged:
                 member, tag = tag_of(record)
                 fields[member], required = _PLAIN[type(tag)] | {"enum": [tag]}, [*required, member]

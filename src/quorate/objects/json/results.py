@@ -1,143 +1,130 @@
-"""Writes the JSON of a result, so that a record which a client loads and saves stays equal, or is refused.
-
-Only a record whose JSON may be misread is read back here, as that costs more than writing it.
-"""
+"""Writes the JSON of a result, so that a record which a client loads and saves stays equal, or is refused."""
 
 from __future__ import annotations
 
-import json
 import math
-import re
-from collections.abc import Container
+from collections.abc import Callable, Container, Mapping
+from datetime import date
 from decimal import Decimal
+from enum import Enum, Flag
 from functools import cache
 from types import NoneType
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
+from uuid import UUID
 
 from quorate.objects.json.from_json import INEXACT
-from quorate.objects.json.integers import quote_large_integers
-from quorate.objects.json.pydantic_json import json_validator, validate_json
-from quorate.objects.json.query import without_none
-from quorate.objects.json.serializers import has_users_serializers, serialize_record, serialized_fields
-from quorate.objects.validation.record_checks import are_equal, has_own_checks
-from quorate.objects.validation.repetition import repeating
-from quorate.objects.validation.validators import Validator
+from quorate.objects.json.round_trip import doubtful_fields, has_code, read_back
+from quorate.objects.json.serializers import serialize_record, serialized_fields
 from quorate.objects.values import codec
-from quorate.objects.values.annotations import is_pydantic_class
-from quorate.objects.values.display import as_json_value
-from quorate.objects.values.hints import ANY, VARIABLE, Collection, Either, Record, Type, with_bounds
-from quorate.objects.values.instances import EXTRA, StandIn, plain
-from quorate.objects.values.records import field_aliases
+from quorate.objects.values.display import NODES_MAX, TEXT_WRITERS, TOO_MANY_PARTS, Walker, alternatives, tag_of
+from quorate.objects.values.hints import Record, Type, record_of
+from quorate.objects.values.instances import EXTRA, layout_of
 from quorate.objects.values.scopes import CollectingScope, Scope
+from quorate.objects.values.texts import has_text_form
 
-_OF_JSON: Final = (str, int, float, bool, NoneType)
+_AS_THEY_ARE: Final = frozenset({str, bool, NoneType})
+_NEVER_FAIL: Final = _AS_THEY_ARE | {int, Decimal, UUID, date}
+_NEEDS_COPY: Final = object()
+_DEPTH_MAX: Final = 20
+"""Deeper parts are copied, so that the codec finds a value that contains itself."""
 
 
-def write_json(written: bytes, declared: Type, classes: CollectingScope, savable: Container[type]) -> Any:
-    """Convert an encoded result with these *classes*. A record of a *savable* class is marked as `INEXACT` if its JSON
-    stands for another one. Raises TypeError if its own code would change even that JSON."""
-    scope = cache(lambda: Scope(classes.classes.values()))
+class ResultWriter(Walker):
+    """Converts a result. A record of a *savable* class is marked as `INEXACT` if its JSON stands for another one, and
+    raises TypeError if its own code would change even that JSON.
 
-    def finish(stand_in: StandIn, record: Record, shown: dict[str, Any]) -> Any:
-        def original() -> Any:
-            return codec.read(codec.write(stand_in), scope())
+    Plain data and records are read where they are. Any other part is first copied through the codec, by *write*, which
+    refuses what cannot travel.
+    """
 
+    def __init__(self, savable: Container[type], write: Callable[[Any, CollectingScope], bytes] = codec.write) -> None:
+        self._scope: Final = CollectingScope()
+        super().__init__(may_abridge=False, classes=self._scope.classes)
+        self._savable, self._write = savable, write
+        self._depth, self._is_in_copy, self.has_copied = 0, False, False
+
+    def convert(self, value: Any, declared: Type) -> Any:
+        """Return the JSON of a value, or of one of its parts."""
+        kind = type(value)
+        if kind in _AS_THEY_ARE or (kind is int is declared.hint and value.bit_length() < 64):
+            return value
+        if kind is float is declared.hint and math.isfinite(value):
+            return value
+        if write := TEXT_WRITERS.get(kind):
+            return write(value)
+        if self._is_in_copy:
+            return super().convert(value, declared)
+        self._depth += 1
+        shown = self._in_place(value, kind, declared) if self._depth < _DEPTH_MAX else _NEEDS_COPY
+        self._depth -= 1
+        if shown is _NEEDS_COPY:
+            self._is_in_copy = self.has_copied = True
+            shown = super().convert(codec.read(self._write(value, self._scope), Scope()), declared)
+            self._is_in_copy = False
+        return shown
+
+    def _in_place(self, value: Any, kind: type, declared: Type) -> Any:
+        if (record := _plain_record(kind, declared)) is not None:
+            fields = record.fields_of(value)
+            if tuple(fields) != record.names or (record.is_model and getattr(value, EXTRA, True)):
+                return _NEEDS_COPY
+            self._count(len(fields))
+            shown = self._record(value, fields, kind, record.declared)
+            return record.tag | shown if record.tag and type(shown) is dict else shown
+        # Which error a set raises must not depend on its order.
+        if kind in (list, tuple, dict) or (kind in (set, frozenset) and _NEVER_FAIL.issuperset(map(type, value))):
+            self._count(len(value))
+        elif not (kind in (float, bytes) or (kind is int and value.bit_length() < 64) or has_text_form(value)):
+            return value._name_ if _is_shown_by_name(kind, declared) else _NEEDS_COPY
+        return self._expand(value, alternatives(declared))
+
+    def _count(self, parts: int) -> None:
+        self._nodes += parts
+        if self._nodes > NODES_MAX:
+            raise ValueError(TOO_MANY_PARTS)
+
+    def _finish(self, value: Any, fields: Mapping[str, Any], record: Record, shown: dict[str, Any]) -> Any:
         if serialized := serialized_fields(record.cls):
-            shown = serialize_record(original(), record.cls, shown)
-        if record.cls not in savable or "" in serialized or issubclass(record.cls, tuple):
+            shown = serialize_record(self._copy(value), record.cls, shown)
+        if record.cls not in self._savable or "" in serialized:
             return shown
-        doubtful = [name for name in _doubtful_fields(record, stand_in, shown) if name not in serialized]
-        if not doubtful and not _has_code(record.cls):
+        doubtful = [name for name in doubtful_fields(record, fields, shown) if name not in serialized]
+        if not doubtful and not has_code(record.cls):
             return shown
-        inexact = _read_back(record, shown, doubtful, original() if doubtful else None)
-        return shown | {INEXACT: inexact} if inexact else shown
+        original = self._copy(value) if doubtful else None
+        if not (inexact := ", ".join(read_back(record, shown, doubtful, original, ResultWriter(()).convert))):
+            return shown
+        return shown | {INEXACT: {INEXACT: inexact} if issubclass(record.cls, tuple) else inexact}
 
-    value = codec.read(written, Scope())
-    return as_json_value(value, declared, may_abridge=False, classes=classes.classes, finish=finish)
+    def _copy(self, record: Any) -> Any:
+        """A copy of a record with its classes, for the user's code."""
+        return codec.read(self._write(record, self._scope), Scope(self._scope.classes.values()))
 
 
-def _read_back(record: Record, shown: dict[str, Any], doubtful: list[str], original: Any) -> list[str]:
-    """Return those *doubtful* fields that come back different through the HTTP gateway."""
-    try:
-        with repeating():
-            sent = json.loads(json.dumps(quote_large_integers(shown)), parse_float=Decimal)
-            made = validate_json(Validator, _validator_of(record), record, sent, record.name)
-            inexact = [name for name in doubtful if not are_equal(_field(made, name), _field(original, name))]
-            if not _has_code(record.cls):
-                return inexact
-            again = write_json(codec.write(made, classes := CollectingScope()), record, classes, ())
-    except MemoryError:
-        raise
-    except Exception:  # noqa: BLE001 - then it is refused when it is sent back
-        return []
-    for name in (name for name, one in shown.items() if again.get(name) != one and name not in inexact):
-        raise TypeError(
-            f"the checks of a {record.name} would change its `{name}` if this JSON were sent back: give that field a "
-            "serializer, let them accept what they have made, or return another class"
-        )
-    return inexact
+class _PlainRecord(NamedTuple):
+    """A class whose instances are read without the user's code, at a place where it is expected."""
+
+    declared: Record
+    fields_of: Callable[[Any], Any]
+    names: tuple[str, ...]
+    is_model: bool
+    tag: dict[str, Any]
 
 
 @cache
-def _validator_of(record: Record) -> Validator | None:
-    return json_validator(Validator, record.hint, record.name)
-
-
-def _field(record: Any, name: str) -> Any:
-    return extra[name] if name in (extra := getattr(record, EXTRA, None) or {}) else getattr(record, name, None)
-
-
-@cache
-def _has_code(cls: type) -> bool:
-    """Whether the code of a class may turn its own JSON into another value. The user's serializers answer for that."""
-    has_converters = any(one.converter for one in getattr(cls, "__attrs_attrs__", ()))
-    return (has_own_checks(cls) or has_converters) and not has_users_serializers(cls)
-
-
-def _doubtful_fields(record: Record, stand_in: StandIn, shown: dict[str, Any]) -> list[str]:
-    """The fields whose annotation does not tell what their JSON stands for."""
-    evident, untyped = _kinds_of_fields(record)
-    if evident.issuperset(shown):
-        return []
-    values = dict(plain(stand_in.parts))
-    names = (name for name in shown if name not in evident)
-    return [name for name in names if (name in record.fields and name not in untyped) or not _is_json(values.get(name))]
+def _plain_record(cls: type, declared: Type) -> _PlainRecord | None:
+    layout, records = layout_of(cls), [one for one in alternatives(declared) if isinstance(one, Record)]
+    if layout is None or layout.has_hooks or layout.base is not None:
+        return None
+    if (own := next((one for one in records if one.cls is cls), None) if records else record_of(cls)) is None:
+        return None
+    has_slots = not (layout.is_plain_record or layout.is_plain_model)
+    fields_of = (lambda value: layout.take_apart(value).attributes or {}) if has_slots else vars
+    tag = dict([tag_of(own)]) if len(records) > 1 else {}
+    return _PlainRecord(own, fields_of, tuple(layout.fields), layout.is_plain_model, tag)
 
 
 @cache
-def _kinds_of_fields(record: Record) -> tuple[set[str], set[str]]:
-    """The fields whose JSON has one reading, and those in which at least plain JSON is read as it is."""
-    aliases = field_aliases(record.cls) if is_pydantic_class(record.cls) else {}
-    fields = {name: _parts(one) for name, one in with_bounds(record).fields.items() if aliases.get(name, name) == name}
-    evident = {name for name, parts in fields.items() if not any(map(_is_ambiguous, parts))}
-    return evident, {name for name, parts in fields.items() if all(map(_keeps_json, parts))}
-
-
-def _parts(declared: Type) -> list[Type]:
-    """A type and its parts, outside of the records that are marked by themselves."""
-    opened: set[type] = set()
-    for one in (found := [declared]):
-        if isinstance(one, Record) and issubclass(one.cls, dict | tuple) and one.cls not in opened:
-            opened.add(one.cls)
-            found += one.fields.values()
-        found += one.parts
-    return found
-
-
-def _is_ambiguous(declared: Type) -> bool:
-    is_union = len(options := without_none(declared)) > 1 and not all(isinstance(one, Record) for one in options)
-    return is_union or declared in (ANY, VARIABLE) or declared.hint is re.Pattern  # its flags are not written
-
-
-def _keeps_json(declared: Type) -> bool:
-    is_container = isinstance(declared, Either) or (isinstance(declared, Collection) and declared.cls in (list, dict))
-    return is_container or declared in (ANY, VARIABLE) or declared.hint in _OF_JSON
-
-
-def _is_json(value: Any) -> bool:
-    if type(value) is dict:
-        return all(type(key) is str and _is_json(item) for key, item in value.items())
-    if type(value) is list:
-        return all(map(_is_json, value))
-    is_finite = type(value) is not float or math.isfinite(value)
-    return type(value) in _OF_JSON and is_finite and quote_large_integers(value) is value
+def _is_shown_by_name(cls: type, declared: Type) -> bool:
+    is_member = issubclass(cls, Enum) and not issubclass(cls, Flag)
+    return is_member and all(one.hint is not str for one in alternatives(declared))

@@ -10,11 +10,14 @@ import math
 import re
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence, Set
-from datetime import date, time, timedelta
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
+from fractions import Fraction
+from functools import cache
 from itertools import chain, repeat
-from typing import Any, Final, get_args
+from typing import Any, Final, cast, get_args
+from uuid import UUID
 
 import msgspec
 
@@ -39,33 +42,30 @@ from quorate.objects.values.texts import has_text_form, text_of, text_parts
 
 Classes = Mapping[tuple[str, str], type]
 """Classes by name and module."""
-Finish = Callable[[Any, Record, dict[str, Any]], Any]
-"""Gets a record, its type and the JSON of its fields, and returns its JSON."""
 
-_NODES_MAX: Final = 1_000_000
+NODES_MAX: Final = 1_000_000
+TOO_MANY_PARTS: Final = f"the result has more than {NODES_MAX:,} parts: return it in pages"
 _INTEGER_BITS_MAX: Final = 4096
 """Maximum bits of an integer shown in decimal; Python refuses much longer ones."""
+TEXT_WRITERS: Final[dict[type, Callable[[Any], Any]]] = {
+    **dict.fromkeys((Decimal, UUID, Fraction), str),
+    **dict.fromkeys((date, datetime, time, timedelta), msgspec.to_builtins),
+}
+"""How the common scalars are written that JSON lacks."""
 
 
-def as_json_value(
-    value: Any,
-    declared: Type = ANY,
-    *,
-    may_abridge: bool = True,
-    classes: Classes | None = None,
-    finish: Finish | None = None,
-) -> Any:
+def as_json_value(value: Any, declared: Type = ANY, *, may_abridge: bool = True, classes: Classes | None = None) -> Any:
     """Convert a value that was decoded without its classes. Records become objects, and enum members their names.
 
     Parts beyond the first million become "...", or raise ValueError unless *may_abridge*. Given the *classes* of
     its records, each shows only the fields that pydantic would send, wherever it is."""
-    return _Converter(may_abridge, classes, finish).convert(value, declared)
+    return Walker(may_abridge, classes).convert(value, declared)
 
 
 def as_exported(value: Any) -> Any:
     """Convert a value without hiding any of its data: each record names its class in `$type` and has its private
     attributes, and secrets are not masked. Raises ValueError beyond a million parts."""
-    return _ExportConverter(False, None).convert(value, ANY)
+    return _ExportWalker(False, None).convert(value, ANY)
 
 
 def as_text(value: Any) -> str:
@@ -94,27 +94,34 @@ def tag_of(record: Record) -> tuple[str, str | int]:
     return ("$type", record.name) if config is None or config.tag is None else (config.tag_field, config.tag)
 
 
-class _Converter:
+class Walker:
     """Converts values, with bounded expansion of shared or cyclic parts."""
 
-    def __init__(self, may_abridge: bool, classes: Classes | None, finish: Finish | None = None) -> None:
-        self._may_abridge, self._classes, self._finish = may_abridge, classes, finish
+    def __init__(self, may_abridge: bool, classes: Classes | None) -> None:
+        self._may_abridge, self._classes = may_abridge, classes
         self._is_in_model = False
         self._ancestors: set[int] = set()
         self._nodes = 0
 
     def convert(self, value: Any, declared: Type) -> Any:
+        """Return the JSON of a value, or of one of its parts."""
         self._nodes += 1
-        if id(value) in self._ancestors or self._nodes > _NODES_MAX:
+        if id(value) in self._ancestors or self._nodes > NODES_MAX:
             if self._may_abridge:
                 return "..."
-            raise ValueError(f"the result has more than {_NODES_MAX:,} parts: return it in pages")
+            raise ValueError(TOO_MANY_PARTS)
         self._ancestors.add(id(value))
         converted = self._expand(value, alternatives(declared))
         self._ancestors.remove(id(value))
         return converted
 
+    def _finish(self, value: Any, fields: Mapping[str, Any], record: Record, shown: dict[str, Any]) -> Any:
+        """Return the JSON of a record, given the JSON that is *shown* of its *fields*."""
+        return shown
+
     def _expand(self, value: Any, options: list[Type]) -> Any:
+        if type(value) in (list, tuple):
+            return self._items(value, options)
         if type(value) in (int, float):
             hints = [one.hint for one in options]
             return str(_scalar(value)) if Decimal in hints and type(value) not in hints else _scalar(value)
@@ -126,9 +133,15 @@ class _Converter:
             for cls in (one.cls for one in options if self._classes is not None and isinstance(one, Record)):
                 hidden = excluded_fields(cls) if issubclass(cls, dict) else ()
                 value = {key: one for key, one in value.items() if key not in hidden}
-            return self._mapping(value, next((one for one in options if isinstance(one, Dictionary | Record)), ANY))
+            declared = next((one for one in options if isinstance(one, Dictionary | Record)), ANY)
+            shown = self._mapping(value, declared)
+            is_typed_dict = isinstance(declared, Record) and issubclass(declared.cls, dict) and type(shown) is dict
+            return self._finish(value, value, cast(Record, declared), shown) if is_typed_dict else shown
         if not isinstance(value, Sequence | Set) or isinstance(value, str | bytes | bytearray | memoryview):
             return _scalar(value)
+        return self._items(value, options)
+
+    def _items(self, value: Any, options: list[Type]) -> list[Any]:
         matching = [one for one in options if type(one) in (Collection, Row, Record)]
         items = list(map(self.convert, value, item_types(matching[0] if len(matching) == 1 else ANY, value)))
         return sorted(items, key=set_order) if isinstance(value, Set) else items
@@ -144,15 +157,15 @@ class _Converter:
         own = next((one for one in records if one.cls.__qualname__ == parts.name), None)
         if parts.base:
             items = self.convert(parts.base[0], own or ANY)
-            if self._finish and own and len(items) == len(own.fields):  # a named tuple
-                return list(self._finish(value, own, dict(zip(own.fields, items, strict=True))).values())
+            if own and type(items) is list and len(items) == len(own.fields):  # a named tuple
+                fields, shown = (dict(zip(own.fields, each, strict=False)) for each in (parts.base[0], items))
+                return list(self._finish(value, fields, own, shown).values())
             return items
         if (cls := (self._classes or {}).get((parts.name, parts.module))) is None:
             converted = self.convert(dict(plain(parts)), own or ANY)
         else:
             own = own or self._declared_base(cls, records)
-            converted = self._public_fields(dict(plain(parts)), cls, own or record_of(cls))
-            converted = self._finish(value, own or record_of(cls), converted) if self._finish else converted
+            converted = self._record(value, dict(plain(parts)), cls, own or record_of(cls))
         return dict([tag_of(own)]) | converted if own and len(records) > 1 and type(converted) is dict else converted
 
     def _declared_base(self, cls: type, records: list[Record]) -> Record | None:
@@ -163,15 +176,14 @@ class _Converter:
         is_pydantics = self._is_in_model or is_pydantic_class(cls)
         return next((declared[base] for base in cls.__mro__ if base in declared and is_pydantics), None)
 
-    def _public_fields(self, fields: dict[str, Any], cls: type, record: Record) -> dict[str, Any]:
-        hidden = excluded_fields(cls) | excluded_fields(record.cls) | (field_hints(cls).keys() - record.fields.keys())
+    def _record(self, value: Any, fields: dict[str, Any], cls: type, record: Record) -> Any:
+        hidden, types, is_model = _public_fields(cls, record)
         if cls is not record.cls and not allows_extras(record.cls):
             hidden |= fields.keys() - record.fields.keys()
-        types = {name: one for name, one in record.fields.items() if name not in sent_as_any(record.cls)}
-        outer, self._is_in_model = self._is_in_model, self._is_in_model or is_pydantic_class(cls)
+        outer, self._is_in_model = self._is_in_model, self._is_in_model or is_model
         shown = {name: self.convert(one, types.get(name, ANY)) for name, one in fields.items() if name not in hidden}
         self._is_in_model = outer
-        return shown
+        return self._finish(value, fields, record, shown)
 
     def _mapping(self, value: Mapping[Any, Any], declared: Type) -> Any:
         of_key, of_value = declared.parts or (ANY, ANY)
@@ -184,7 +196,7 @@ class _Converter:
         return {} if of_key.hint in (str, Any) or (is_text(of_key) and has_feature(features.PLAIN_JSON)) else []
 
 
-class _ExportConverter(_Converter):
+class _ExportWalker(Walker):
     def _expand(self, value: Any, options: list[Type]) -> Any:
         return super()._expand(text_parts(value)[1] if has_text_form(value) else value, options)
 
@@ -195,6 +207,15 @@ class _ExportConverter(_Converter):
         private = (value.parts.attributes or {}).get(PRIVATE) or {}
         members = {f"${key}" if re.fullmatch(r"\$+type", key) else key: one for key, one in converted.items()}
         return {"$type": value.parts.name} | members | self.convert(private, ANY)
+
+
+@cache
+def _public_fields(cls: type, record: Record) -> tuple[frozenset[str], dict[str, Type], bool]:
+    """For an instance of *cls* where *record* is declared: the fields that pydantic would not send, the types of the
+    others, and whether the class is pydantic's."""
+    hidden = excluded_fields(cls) | excluded_fields(record.cls) | (field_hints(cls).keys() - record.fields.keys())
+    types = {name: one for name, one in record.fields.items() if name not in sent_as_any(record.cls)}
+    return frozenset(hidden), types, is_pydantic_class(cls)
 
 
 def item_types(declared: Type, value: Any) -> Any:
@@ -215,6 +236,8 @@ def set_order(item: Any) -> tuple[float, str, bool]:
 
 
 def _scalar(value: Any) -> Any:
+    if write := TEXT_WRITERS.get(type(value)):
+        return write(value)
     if isinstance(value, Enum):
         return value.name
     if isinstance(value, int):

@@ -1,0 +1,122 @@
+"""Finds out whether a record stays equal if a client loads its JSON and saves it.
+
+Only a record whose JSON may be misread is read back, as that costs more than writing it.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Callable, Mapping
+from decimal import Decimal
+from functools import cache
+from types import NoneType
+from typing import Any, Final
+
+from quorate.objects.json.integers import quote_large_integers
+from quorate.objects.json.pydantic_json import json_validator, validate_json
+from quorate.objects.json.query import without_none
+from quorate.objects.json.serializers import has_users_serializers
+from quorate.objects.validation.record_checks import are_equal, has_own_checks
+from quorate.objects.validation.repetition import repeating
+from quorate.objects.validation.validators import Validator
+from quorate.objects.values.annotations import is_pydantic_class
+from quorate.objects.values.hints import ANY, VARIABLE, Collection, Either, Record, Type, with_bounds
+from quorate.objects.values.instances import EXTRA
+from quorate.objects.values.records import allows_extras, field_aliases
+
+_OF_JSON: Final = (str, int, float, bool, NoneType)
+
+
+def may_be_inexact(record: Record) -> bool:
+    """Whether the JSON of some record of this type may have the member `INEXACT`."""
+    return not _kinds_of_fields(record)[0].issuperset(record.fields) or allows_extras(record.cls)
+
+
+def read_back(
+    record: Record, shown: dict[str, Any], doubtful: list[str], original: Any, to_json: Callable[[Any, Type], Any]
+) -> list[str]:
+    """Return those *doubtful* fields that come back different through the HTTP gateway. Raises TypeError if the code
+    of the class would change even the JSON."""
+    try:
+        with repeating():
+            own = list(shown.values()) if issubclass(record.cls, tuple) else shown
+            sent = json.loads(json.dumps(quote_large_integers(own)), parse_float=Decimal)
+            made = validate_json(Validator, _validator_of(record), record, sent, record.name)
+            inexact = [name for name in doubtful if not are_equal(_field(made, name), _field(original, name))]
+            if not has_code(record.cls):
+                return inexact
+            again = to_json(made, record)
+            again = dict(zip(shown, again, strict=True)) if type(again) is list else again
+    except MemoryError:
+        raise
+    except Exception:  # noqa: BLE001 - then it is refused when it is sent back
+        return []
+    for name in (name for name, one in shown.items() if again.get(name) != one and name not in inexact):
+        raise TypeError(
+            f"the checks of a {record.name} would change its `{name}` if this JSON were sent back: give that field a "
+            "serializer, let them accept what they have made, or return another class"
+        )
+    return inexact
+
+
+@cache
+def _validator_of(record: Record) -> Validator | None:
+    return json_validator(Validator, record.hint, record.name)
+
+
+def _field(record: Any, name: str) -> Any:
+    members = record if isinstance(record, dict) else getattr(record, EXTRA, None) or {}
+    return members[name] if name in members else getattr(record, name, None)
+
+
+@cache
+def has_code(cls: type) -> bool:
+    """Whether the code of a class may turn its own JSON into another value. The user's serializers answer for that."""
+    has_converters = any(one.converter for one in getattr(cls, "__attrs_attrs__", ()))
+    return (has_own_checks(cls) or has_converters) and not has_users_serializers(cls)
+
+
+def doubtful_fields(record: Record, values: Mapping[str, Any], shown: dict[str, Any]) -> list[str]:
+    """The fields whose annotation does not tell what their JSON stands for."""
+    evident, untyped = _kinds_of_fields(record)
+    if evident.issuperset(shown):
+        return []
+    names = (name for name in shown if name not in evident)
+    return [name for name in names if (name in record.fields and name not in untyped) or not _is_json(values.get(name))]
+
+
+@cache
+def _kinds_of_fields(record: Record) -> tuple[set[str], set[str]]:
+    """The fields whose JSON has one reading, and those in which at least plain JSON is read as it is."""
+    aliases = field_aliases(record.cls) if is_pydantic_class(record.cls) else {}
+    fields = {name: _parts(one) for name, one in with_bounds(record).fields.items() if aliases.get(name, name) == name}
+    evident = {name for name, parts in fields.items() if not any(map(_is_ambiguous, parts))}
+    return evident, {name for name, parts in fields.items() if all(map(_keeps_json, parts))}
+
+
+def _parts(declared: Type) -> list[Type]:
+    """A type and its parts, outside of the records that are marked by themselves."""
+    for one in (found := [declared]):
+        found += one.parts
+    return found
+
+
+def _is_ambiguous(declared: Type) -> bool:
+    is_union = len(options := without_none(declared)) > 1 and not all(isinstance(one, Record) for one in options)
+    return is_union or declared in (ANY, VARIABLE) or declared.hint is re.Pattern  # its flags are not written
+
+
+def _keeps_json(declared: Type) -> bool:
+    is_container = isinstance(declared, Either) or (isinstance(declared, Collection) and declared.cls in (list, dict))
+    return is_container or declared in (ANY, VARIABLE) or declared.hint in _OF_JSON
+
+
+def _is_json(value: Any) -> bool:
+    if type(value) is dict:
+        return all(type(key) is str and _is_json(item) for key, item in value.items())
+    if type(value) is list:
+        return all(map(_is_json, value))
+    is_finite = type(value) is not float or math.isfinite(value)
+    return type(value) in _OF_JSON and is_finite and quote_large_integers(value) is value
