@@ -203,7 +203,7 @@ class Switchboard:
     """The sockets of the links of one replica or one client. Each link has a number."""
 
     def fileno(self) -> int:
-        """A descriptor that can be read when `receive` has something to do."""
+        """A descriptor that can be read when `receive` has something to do. It is open while there are links."""
 
     def admit(
         self,

@@ -7,8 +7,10 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 const EVENTS_MAX: usize = 256;
 
 /// Waits for sockets. It says once for each arrival of bytes that a socket can be read.
+#[derive(Default)]
 pub struct Poller {
-    epoll: OwnedFd,
+    /// None in the default, which takes no sockets and has no events.
+    epoll: Option<OwnedFd>,
 }
 
 /// A socket that can be read, or that has the room that was waited for.
@@ -19,18 +21,18 @@ pub struct Event {
 }
 
 impl Poller {
-    pub fn new() -> io::Result<Self> {
+    pub fn open() -> io::Result<Self> {
         // SAFETY: the call takes no memory, and the new descriptor belongs to nobody else.
         let descriptor = unsafe { libc::epoll_create1(libc::EPOLL_CLOEXEC) };
         if descriptor < 0 {
             return Err(io::Error::last_os_error());
         }
         // SAFETY: as above.
-        Ok(Poller { epoll: unsafe { OwnedFd::from_raw_fd(descriptor) } })
+        Ok(Poller { epoll: Some(unsafe { OwnedFd::from_raw_fd(descriptor) }) })
     }
 
     pub fn descriptor(&self) -> RawFd {
-        self.epoll.as_raw_fd()
+        self.epoll.as_ref().map_or(-1, AsRawFd::as_raw_fd)
     }
 
     pub fn add(&self, socket: &impl AsRawFd, number: u64) -> io::Result<()> {

@@ -85,7 +85,7 @@ impl PlainTraffic {
         let (command_bytes_max, argument_bytes_max, arguments_max, run_bytes_max) = limits;
         let numbered = names.iter().enumerate().map(|(number, (name, reads))| (name.clone(), (number, *reads)));
         Ok(PlainTraffic {
-            poller: Poller::new()?,
+            poller: Poller::open()?,
             grammar: Grammar { names: numbered.collect(), command_bytes_max, argument_bytes_max, arguments_max },
             usage: vec![UNUSED; names.len()],
             names: names.into_iter().map(|(name, _)| name).collect(),

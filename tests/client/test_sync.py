@@ -180,3 +180,21 @@ def test_a_dropped_client_closes_with_a_warning(running_cluster: Any) -> None:
         del client
     thread.ended.wait(60)
     assert thread.ended.is_done
+
+
+CLOSING = """
+import gc, os, sys
+from quorate.client.sync import connect_sync
+
+gc.disable()
+for _ in range(3):
+    with connect_sync(sys.argv[1], wait_seconds=60) as client:
+        client.invoke(b"a")
+    print(len(os.listdir("/dev/fd")))
+"""
+
+
+def test_a_closed_client_holds_no_descriptor(running_cluster: Any) -> None:
+    command = [sys.executable, "-c", CLOSING, str(running_cluster.path)]
+    first, *later = subprocess.run(command, capture_output=True, text=True, check=True).stdout.split()
+    assert later == [first, first]

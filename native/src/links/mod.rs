@@ -41,6 +41,7 @@ enum News {
 
 #[pyclass]
 pub struct Switchboard {
+    /// Open only while there are links, so that a closed client holds no descriptor until it is collected.
     poller: Poller,
     /// By their numbers. A link that has ended stays until Python lets it go.
     links: HashMap<u64, Link>,
@@ -65,6 +66,9 @@ impl Switchboard {
         limits: Limits,
         rate: Rate,
     ) -> io::Result<u64> {
+        if self.links.is_empty() {
+            self.poller = Poller::open()?;
+        }
         self.last_number += 1;
         self.poller.add(&socket, self.last_number)?;
         self.links.insert(self.last_number, Link::new(peer, socket, encryption, limits));

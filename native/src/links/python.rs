@@ -37,9 +37,9 @@ impl From<KeysOrTls> for Encryption {
 #[pymethods]
 impl Switchboard {
     #[new]
-    fn new() -> PyResult<Self> {
-        Ok(Switchboard {
-            poller: Poller::new()?,
+    fn new() -> Self {
+        Switchboard {
+            poller: Poller::default(),
             links: Default::default(),
             directory: Directory::default(),
             line: Default::default(),
@@ -48,7 +48,7 @@ impl Switchboard {
             last_number: 0,
             buffer: vec![0; READ_BYTES],
             began: std::time::Instant::now(),
-        })
+        }
     }
 
     fn fileno(&self) -> RawFd {
@@ -178,6 +178,9 @@ impl Switchboard {
     fn dismiss(&mut self, link: u64) {
         self.abort(link);
         self.links.remove(&link);
+        if self.links.is_empty() {
+            self.poller = Poller::default();
+        }
     }
 }
 

@@ -97,10 +97,10 @@ class Switchboard:
 
     def dismiss(self, number: int) -> None:
         """Forget a link, and close it if it is open."""
-        self.sockets.dismiss(number)
         del self._links[number]
-        if not self._links:
+        if not self._links:  # the last link takes the descriptor with it
             asyncio.get_running_loop().remove_reader(self.sockets.fileno())
+        self.sockets.dismiss(number)
 
     def turn_soon(self, turn: Callable[[], None]) -> None:
         """Call *turn* once all received frames are delivered, and flush its output at once."""
