@@ -267,10 +267,11 @@ def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[Exe
         context = Context(b"", tables.time, tables.seed, sequence_number, (), tables.state_format)
         guard.tick(core, context._replace(is_disk_full=tables.disks.alarm))
     requests = positioned(core, batch)
-    executions = [execute_request(core, one, sequence_number, at, batch.digests[at]) for at, one in requests]
-    if was_written[0]:
-        core.reads.changed_at = sequence_number
-    return executions
+    try:
+        return [execute_request(core, one, sequence_number, at, batch.digests[at]) for at, one in requests]
+    finally:
+        if was_written[0]:
+            core.reads.changed_at = sequence_number
 
 
 def positioned(core: Core, batch: OpenBatch) -> Iterator[tuple[int, Request]]:

@@ -70,6 +70,10 @@ def test_a_batch_that_is_proposed_again_with_other_macs_is_held_as_python_holds_
     assert checked_seed(57200095, Campaign("improvised", rules="compared")).verdict is Verdict.CONFORMS
 
 
+def test_a_batch_that_wrote_and_then_failed_counts_as_a_change_in_both() -> None:
+    assert checked_seed(555000987059, Campaign("undone-chains", rules="compared")).verdict is Verdict.CONFORMS
+
+
 @pytest.mark.parametrize(("rules", "compiled"), [("python", 0), ("mixed", 2), ("compiled", 4), ("compared", 4)])
 def test_the_option_says_how_many_replicas_are_compiled(rules: RulesName, compiled: int) -> None:
     world = World(Selection("calm", (4,), rules=rules).world_of(CALM).plan(CALM))
