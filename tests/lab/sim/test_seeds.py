@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
+from contextlib import closing
 from functools import cache
 from itertools import product
 
@@ -17,6 +18,7 @@ from quorate.lab.sim.plan import troubles_of
 from quorate.lab.sim.profiles import MIXED, PROFILES
 from quorate.lab.sim.random_plans import draw_plan
 from quorate.lab.sim.rules import RulesName
+from quorate.lab.sim.world import World
 from specification.conformance import STEPS, Checked, Verdict, checked_seed
 from support.needs import needs_native
 from support.samples import long_except
@@ -129,3 +131,10 @@ def test_all_that_can_befall_a_disk_does_and_what_was_lost_is_recovered() -> Non
         if happened >= wanted:
             break
     assert happened == wanted
+
+
+def test_a_timer_that_fails_is_not_logged(caplog: pytest.LogCaptureFixture) -> None:
+    """Each replica would print a line for each failure, between those of the report."""
+    with closing(World(Campaign("indexes").plan(1), events_max=3000)) as world:
+        world.run()
+    assert not caplog.records

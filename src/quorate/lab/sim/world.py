@@ -352,7 +352,10 @@ class World:
     # Its nodes
 
     def _new_service(self) -> Service:
-        return load_service(self.plan.service) if self.plan.service else RegisterService()
+        service = load_service(self.plan.service) if self.plan.service else RegisterService()
+        if hasattr(service, "on_timer_failure"):
+            service.on_timer_failure = lambda title, error: None  # a result like any other, and no replica has a log
+        return service
 
     def _service_to_restore(self) -> Service:
         service = self._new_service()
