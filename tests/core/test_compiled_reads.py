@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.core import reads
 from quorate.messages.reads import READ_OPERATIONS_MAX
 from support.core.redis_group import RedisGroup, operation
 from support.needs import needs_native
@@ -26,6 +27,9 @@ def answers_of(is_compiled: bool) -> list[object]:
     group.ask((0, READ_OPERATIONS_MAX * (GET,)), (0, (GET,)), (1, (GET,)))
     group.ask(*[(0, (operation(b"GET large"),)) for _ in range(4)], (1, (GET,)))  # more than one turn answers
     group.advance(50)
+    group.ask(*[(client, 300 * (GET,)) for client in (0, 0, 0, 0, 1, 1, 1)])
+    group.ask((1, (GET,)), (0, 2 * (operation(b"GET large"),)), (1, 2 * (operation(b"GET large"),)))  # behind the rest
+    group.advance(50)
     return [*group.answers, *group.sent]
 
 
@@ -33,6 +37,18 @@ def test_both_give_the_same_answers():
     answers = answers_of(is_compiled=True)
     assert len(answers) > 4 * 115
     assert answers == answers_of(is_compiled=False)
+
+
+@pytest.mark.parametrize(("count", "size"), [(READ_OPERATIONS_MAX // 2, 1), (1, 200_000)])
+def test_reads_that_are_too_much_for_one_turn_need_no_python(count, size, monkeypatch):
+    group = RedisGroup(is_compiled=True)
+    group.write(b"SET name " + size * b"x")
+    monkeypatch.setattr("support.core.group.NATIVE_TURNS", 1000)
+    monkeypatch.setattr(reads, "answer", lambda *_: pytest.fail("Python has answered"))
+    group.ask(*3 * [(0, count * (GET,))])
+    assert len(group.answers) == 4 * 2
+    group.advance(10)
+    assert len(group.answers) == 4 * 3
 
 
 @pytest.mark.parametrize("is_compiled", [False, True])

@@ -19,7 +19,11 @@ const WAITING_MAX: usize = 64;
 /// `messages.reads.READ_BYTES_MAX`.
 const READ_BYTES_MAX: usize = 256 << 10;
 
+/// A READ-REPLY, and its client.
+type Reply = (Digest, Vec<u8>);
+
 /// A READ that waits for the end of the turn, or longer.
+#[derive(Clone)]
 pub struct WaitingRead {
     client: Digest,
     nonce: u64,
@@ -89,14 +93,14 @@ impl Replica {
         if state.reads.iter().any(|read| read.must_reflect > state.last_executed) {
             return Ok(false); // only some can be answered
         }
-        let Some(replies) = self.answers(py)? else { return Ok(false) };
+        let Some((replies, left)) = self.answers(py)? else { return Ok(false) };
         let mut effects = Vec::with_capacity(replies.len());
         for (client, payload) in replies {
             let Some((_, to_client)) = self.client_keys(py, &client)? else { return Ok(false) };
             effects.push(Effect::Reply(client, wire::seal_for_one(&payload, to_client).into()));
         }
         self.effects.extend(effects);
-        self.state.reads.clear();
+        self.state.reads = left;
         Ok(true)
     }
 
@@ -105,22 +109,21 @@ impl Replica {
         READ_BYTES_MAX.min(self.python.settings.reply_bytes_max)
     }
 
-    /// The READ-REPLYs to all that wait, by client. None: these are too many for one turn, or Python has to answer one.
-    fn answers(&self, py: Python<'_>) -> PyResult<Option<Vec<(Digest, Vec<u8>)>>> {
+    /// `reads.answer_some`: the READ-REPLYs of this turn, and the READs that are left. None: Python has to answer one.
+    fn answers(&self, py: Python<'_>) -> PyResult<Option<(Vec<Reply>, Vec<WaitingRead>)>> {
         let Some(commands) = &self.python.objects.commands else { return Ok(None) };
-        let mut room = self.room_of_read();
-        let mut operations = 0;
-        let mut replies = Vec::with_capacity(self.state.reads.len());
-        for waiting in in_turn(&self.state.reads) {
+        let (mut operations, mut size, mut replies) = (0, 0, Vec::new());
+        let mut reads = in_turn(&self.state.reads);
+        while operations < READ_OPERATIONS_MAX && size < self.room_of_read() {
+            let Some(waiting) = reads.next() else { break };
             let read = wire::Read::read(&waiting.payload).expect("it was read before");
-            operations += read.operations.len();
-            if operations > READ_OPERATIONS_MAX {
-                return Ok(None);
-            }
+            let mut room = self.room_of_read();
             let Some(answers) = self.answer_read(py, commands.get(), &read, &mut room)? else { return Ok(None) };
+            operations += read.operations.len();
+            size += self.room_of_read() - room;
             replies.push((waiting.client, answers));
         }
-        Ok(Some(replies))
+        Ok(Some((replies, reads.cloned().collect())))
     }
 
     /// READ-REPLY, whose results are taken from `room` (RO-8). None: Python has to answer.
