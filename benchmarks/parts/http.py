@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import time
+from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 from typing import Final
@@ -17,17 +18,18 @@ from benchmarks.processes import LOOPBACK, ROOT, free_ports, is_listening, pytho
 from benchmarks.rounds import Options, Rows, alternate
 from benchmarks.systems.quorate import CLASSES, cluster_of
 
-_CONNECTIONS: Final = 64
+CONNECTIONS: Final = 64
 _REQUEST: Final = (
     b"POST %b HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%b"
 )
 
 
-async def _post(port: int, request: bytes, end: float) -> int:
+async def _post(port: int, path: bytes, make_body: Callable[[], bytes], end: float) -> int:
     (reader, writer), answered = await asyncio.open_connection(LOOPBACK, port), 0
     with closing(writer):
         while not answered or time.perf_counter() < end:
-            writer.write(request)
+            body = make_body()
+            writer.write(_REQUEST % (path, len(body), body))
             head = await reader.readuntil(b"\r\n\r\n")
             body = await reader.readexactly(int(re.findall(rb"content-length: (\d+)", head)[0]))
             if not head.startswith(b"HTTP/1.1 200"):
@@ -36,10 +38,12 @@ async def _post(port: int, request: bytes, end: float) -> int:
     return answered
 
 
-def _turn(port: int, path: bytes, body: bytes, pids: list[int], seconds: float) -> Sample:
+def turn(port: int, path: bytes, make_body: Callable[[], bytes], pids: list[int], seconds: float) -> Sample:
+    """POST on all connections. The CPU time is the sum of the processes *pids*."""
+
     async def load() -> int:
-        request, end = _REQUEST % (path, len(body), body), time.perf_counter() + seconds
-        return sum(await asyncio.gather(*(_post(port, request, end) for _ in range(_CONNECTIONS))))
+        end = time.perf_counter() + seconds
+        return sum(await asyncio.gather(*(_post(port, path, make_body, end) for _ in range(CONNECTIONS))))
 
     before, answered = Snapshot.take(pids), uvloop.run(load())
     sample = Snapshot.take(pids).since(before, answered)
@@ -62,9 +66,9 @@ def beside_fastapi(options: Options) -> Rows:
         for port, (name, (command, path, body)) in enumerate(servers.items(), first):
             pids = [processes.start(name, command).pid, *cluster.pids.values()]
             processes.wait_until(partial(is_listening, port), 60, f"starting {name}")
-            turns[name] = partial(_turn, port, path, body, pids, options.seconds)
+            turns[name] = partial(turn, port, path, partial(bytes, body), pids, options.seconds)
             turns[name]()
         with cluster.in_one_view():
             found = alternate(turns, options.rounds)
-    yield found.row(f"HTTP gateway, {_CONNECTIONS} connections", "gateway", Metric.RATE, ("gateway", "FastAPI"))
+    yield found.row(f"HTTP gateway, {CONNECTIONS} connections", "gateway", Metric.RATE, ("gateway", "FastAPI"))
     yield found.row("HTTP gateway and four replicas together", "gateway", Metric.CPU, ("gateway", "FastAPI"))

@@ -56,6 +56,7 @@ def _compare(kind: str, turns: dict[str, Callable[[int, float], Sample]], option
             yield found.row(title_of(kind, count, name), name, Metric.RATE, ratio)
         if count == 1:
             yield found.ratio(title_of(kind, count, "median latency"), Metric.P50, "Quorate", "etcd")
+            yield found.ratio(title_of(kind, count, "99th percentile"), Metric.P99, "Quorate", "etcd")
 
 
 def connections(options: Options) -> Rows:
