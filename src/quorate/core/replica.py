@@ -34,6 +34,7 @@ from quorate.core import (
 )
 from quorate.core.context import Core
 from quorate.core.effects import Effect, Restart
+from quorate.core.members import Change
 from quorate.core.ports import Authenticator, Entropy, Opened, Service
 from quorate.core.report import ReplicaReport, report_of
 from quorate.core.reserve import Space
@@ -141,6 +142,11 @@ class Replica:
     def state_format(self) -> int:
         """The format of the replicated state, also if only a tentative batch has raised it."""
         return self._core.tables.state_format
+
+    @property
+    def pending_change(self) -> Change | None:
+        """The accepted change of members, if there is one. Does not interrupt the native core."""
+        return self._core.tables.members.change
 
     @property
     def is_new_or_recovering(self) -> bool:

@@ -224,7 +224,7 @@ class Assembly:
         return not self.folder.is_member or (why is None and may_save_configuration(self.folder.path))
 
     def _next_replicas(self) -> tuple[Member, ...]:
-        change = self.replica.core.tables.members.change
+        change = self.replica.pending_change
         return () if change is None or change.border else decode_members(change.membership, Membership).replicas
 
     def _health_checker(self, clock: Clock) -> HealthChecker:
