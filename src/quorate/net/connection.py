@@ -11,13 +11,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
+from quorate.host.tcp_info import round_trip_of, tcp_info_of
 from quorate.messages.reasons import Code
 from quorate.net import forks
 from quorate.net.cipher import Cipher, InvalidRecord, LinkKeys
 from quorate.net.framing import PREFIX_BYTES, FrameBuffer, FrameTooLarge
 from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits, Meter
-from quorate.net.tcp_info import round_trip_of, tcp_info_of
 
 CLOSED_HERE: Final = "closed here"
 CLOSED_THERE: Final = "closed by the other side"

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from quorate.core.quorum import quorums_of
+from quorate.host.tcp_info import round_trip_of
 from quorate.messages.protocol import Status
 from quorate.messages.report import Disk, Heard, Report
-from quorate.net.tcp_info import round_trip_of
 from quorate.runtime.health.disk_probe import DiskProbe
 from quorate.runtime.health.hearing import Hearing, is_silent
 from quorate.runtime.health.readiness import LAG_MAX, why_not_ready
