@@ -41,10 +41,6 @@ _DIAG_REQUEST: Final = struct.Struct("=IHH8x BB6x 2s2s16s16s4xq")
 """Linux's `nlmsghdr` and `inet_diag_req_v2`: length, type, flags; family, protocol; ports, addresses, cookie."""
 _DIAG_REPLY: Final = struct.Struct("=4xH10x 6x2s56xII")
 """Of `nlmsghdr` and `inet_diag_msg`: type; the port of the socket's peer, its user, its inode."""
-_TCP_TIMES: Final = struct.Struct("=B51xII")
-"""Of `tcp_info`: the state; milliseconds since the last data, and since the last acknowledgement, such as a FIN."""
-_TCP_CLOSE: Final = 7
-_TCP_CLOSE_WAIT: Final = 8
 _MACOS_SO_NWRITE: Final = 0x1024
 _MACOS_OPEN_MAX: Final = 10_240
 _UMASK_LOCK: Final = threading.Lock()
@@ -167,18 +163,6 @@ def tcp_info(descriptor: int, size: int) -> bytes:
         return b""
     with borrowed_socket(descriptor) as connected:
         return connected.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, size)
-
-
-def silence_before_close(connected: socket.socket) -> float:
-    """Return the seconds between a TCP peer's last data and its close, read or not. 0 if it is open. Linux only."""
-    if not IS_LINUX:
-        return 0.0
-    try:
-        times = _TCP_TIMES.unpack(connected.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_TIMES.size))
-    except (OSError, struct.error):
-        return 0.0
-    state, since_data, since_close = times
-    return float(since_data - since_close) / 1000 if state in (_TCP_CLOSE, _TCP_CLOSE_WAIT) else 0.0
 
 
 def peek(connected: socket.socket, size: int) -> bytes:

@@ -12,6 +12,7 @@ import redis
 
 from quorate.errors import RequestTimeout
 from quorate.host.system import IS_LINUX
+from quorate.host.tcp_info import tcp_info_of
 from quorate.redis.gateway import abandoned, client, connection, express
 from quorate.redis.gateway.users import User, Users
 from support.clusters import eventually
@@ -355,6 +356,17 @@ def test_writes_that_nobody_waited_for_all_count_after_a_pause_of_the_gateway(ga
         senders = [send_and_close("INCR n", 0) for _ in range(3)]
         time.sleep(0.4)
     assert sorted(sender.recv(2) for sender in senders) == [b":1", b":2", b":3"]
+
+
+@on_linux
+def test_the_kernel_is_not_asked_again_while_the_last_data_are_recent(gateway, connect, monkeypatch):
+    asked = []
+    monkeypatch.setattr(client, "STALLED_SECONDS", 3600)
+    monkeypatch.setattr(client, "tcp_info_of", lambda descriptor: asked.append(descriptor) or tcp_info_of(descriptor))
+    resume(gateway)
+    caller = connect()
+    assert [caller.ask("INCR n") for _ in range(3)] == [":1", ":2", ":3"]
+    assert len(asked) == 1
 
 
 def test_a_client_without_the_password_has_nothing_refused_to_others(gateway, send_and_close, monkeypatch):

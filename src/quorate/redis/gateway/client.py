@@ -14,6 +14,7 @@ from quorate.gateways.ports import Invoker, bulk_of, has_long_links, is_throttle
 from quorate.gateways.strangers import is_own_user
 from quorate.gateways.weight import Weight
 from quorate.host import system
+from quorate.host.tcp_info import tcp_info_of
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.abandoned import STALLED_SECONDS
@@ -101,6 +102,7 @@ class Client(asyncio.Protocol):
         "_is_read_paused",
         "_is_trying",
         "_is_write_paused",
+        "_next_look",
         "_on_answer",
         "_plain_answers",
         "_script_weight",
@@ -122,6 +124,8 @@ class Client(asyncio.Protocol):
         self._ended_at: float | None = None
         """When the client closed its sending side. Each reply within `HALF_CLOSED_SECONDS` moves this forward."""
         self._has_given_up = False
+        self._next_look = 0.0
+        """Until then the client's last data are too recent for it to have given up."""
         self._answer: asyncio.Future[bytes] | None = None
         """The result of the operation in progress, unless the fast path submitted it."""
         self._is_handing_over = False
@@ -217,8 +221,13 @@ class Client(asyncio.Protocol):
         If the gateway itself has stood still, its own times say nothing about how long the client has waited, and the
         event loop would report the close too late: after the reply, or after the copy.
         """
-        connected = None if self._transport.is_closing() else self._transport.get_extra_info("socket")
-        if connected is not None and system.silence_before_close(connected) > STALLED_SECONDS:
+        if (now := perf_counter()) < self._next_look or self._transport.is_closing():
+            return
+        if (connected := self._transport.get_extra_info("socket")) is None:
+            return
+        info = tcp_info_of(connected.fileno())
+        self._next_look = now - info.last_data_recv / 1000 + STALLED_SECONDS / 2  # the kernel's clock is coarse
+        if info.silence_before_close > STALLED_SECONDS:
             is_encrypted = self._transport.get_extra_info("sslcontext") is not None
             self._note_giving_up(answered, b"" if is_encrypted else system.peek(connected, BUFFERED_BYTES_MAX))
 
