@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import math
 from pathlib import Path
 from random import Random
 from typing import Any
 
 import hiredis
 import pytest
+
+from quorate.redis.engine.commands import coordinates
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
@@ -48,8 +51,39 @@ def test_a_search_finds_the_same_members_as_redis(oracle: Any, new_subject: Any)
 
 def test_a_search_looks_only_where_something_can_be(new_subject: Any) -> None:
     """The scores of a small area are in few ranges, however many members there are elsewhere."""
-    from quorate.redis.engine.commands.coordinates import Area, Coordinates
-
-    ranges = Area(Coordinates(13.4, 52.5), 2000.0, 2000.0, True)._ranges()
+    ranges = coordinates.Area(coordinates.Coordinates(13.4, 52.5), 2000.0, 2000.0, True)._ranges()
     assert 1 <= len(ranges) <= 4
     assert sum(stop - start for start, stop in ranges) < 2**52 / 10**6
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_no_answer_depends_on_how_the_c_library_rounds(new_subject: Any, monkeypatch: Any, seed: int) -> None:
+    """Mirrored places are equally far but for the last digits, and each lies exactly on the edge of a search."""
+    subject, source = new_subject(2), Random(seed)
+    longitude, latitude = 0, source.uniform(-80, 80)
+    for number in range(12):
+        east, north = source.choice([(source.random(), latitude), (180 - source.random() / 1e5, -latitude)])
+        subject.ask("GEOADD", "places", east, north, f"e{number}", -east, north, f"w{number}", east, north, number)
+    centre = coordinates.Coordinates(longitude, latitude)
+    scores = subject.service._keyspace.databases[0].find(b"places").value.scores.values()
+    reaches = {coordinates.distance(centre, coordinates.place_of(score)) for score in scores}
+    areas = [area for one in reaches for area in (["BYRADIUS", one], ["BYBOX", 2 * one, 5e7])]
+
+    def answers() -> list[bytes]:
+        found = []
+        for area in areas:
+            search = ["places", "FROMLONLAT", *centre, *area, "m"]
+            found += [subject.ask("GEOSEARCH", *search, *more) for more in (["DESC", "WITHDIST"], ["COUNT", 5])]
+            subject.ask("GEOSEARCHSTORE", "near", *search, "STOREDIST")
+            found.append(subject.ask("ZRANGE", "near", 0, -1, "WITHSCORES"))
+        return found
+
+    def careless(function: Any) -> Any:
+        return lambda x: function(x) * (1 + source.uniform(-1e-15, 1e-15))
+
+    monkeypatch.setattr(coordinates, "OF_THE_C_LIBRARY", coordinates.PORTABLE)
+    exact = answers()
+    monkeypatch.setattr(coordinates, "OF_THE_C_LIBRARY", tuple(map(careless, (math.sin, math.cos, math.asin))))
+
+    assert answers() == exact
+    assert any(b"e1" in answer for answer in exact)

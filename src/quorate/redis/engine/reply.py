@@ -11,7 +11,8 @@ from quorate.redis.engine.limits import LARGEST_REPLY
 
 OK = b"+OK\r\n"
 EMPTY_ARRAY = b"*0\r\n"
-_BYTES_AROUND_A_BULK = 16
+BULK = b"$%d\r\n%b\r\n"
+BYTES_AROUND_A_BULK = 16
 _SMALL = [b":%d\r\n" % number for number in range(1024)]
 ZERO, ONE = _SMALL[:2]
 
@@ -23,7 +24,7 @@ def integer(number: int) -> bytes:
 
 def bulk(value: bytes) -> bytes:
     """Encode a bulk string reply."""
-    return b"$%d\r\n%b\r\n" % (len(value), value)
+    return BULK % (len(value), value)
 
 
 class _Room:
@@ -49,14 +50,21 @@ def has_room(size: int) -> bool:
 
 def check_room(values: int, their_bytes: int = 0) -> None:
     """Raise CommandError if a reply of *values* bulk strings would be too large. Call it before building the reply."""
-    if not has_room(their_bytes + _BYTES_AROUND_A_BULK * values):
+    if not has_room(their_bytes + BYTES_AROUND_A_BULK * values):
         raise ReplyTooLarge
 
 
 def concatenated_bulks(values: Sequence[bytes]) -> bytes:
     """Encode bulk strings without an array header."""
     check_room(len(values), sum(map(len, values)))
-    return b"".join([b"$%d\r\n%b\r\n" % (len(value), value) for value in values])
+    return filled(BULK * len(values), values)
+
+
+def filled(template: bytes, values: Sequence[bytes]) -> bytes:
+    """Encode *values* into the `BULK`s of *template*. One large format is twice as fast as one for each value."""
+    parts: list[object] = [None] * (2 * len(values))
+    parts[::2], parts[1::2] = map(len, values), values
+    return template % tuple(parts)
 
 
 def bulks(values: Sequence[bytes]) -> bytes:

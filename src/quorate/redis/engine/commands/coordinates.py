@@ -7,8 +7,8 @@ search scans only a few score ranges.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator
-from functools import lru_cache
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache, lru_cache
 from math import degrees, pi, sqrt
 from typing import Final, NamedTuple
 
@@ -21,9 +21,14 @@ LONGITUDE_MAX: Final = 180.0
 LATITUDE_MAX: Final = 85.05112878
 """Maximum storable latitude."""
 _STEPS: Final = 26
+_CELLS: Final = 1 << _STEPS
 _RADIAN: Final = pi / 180.0
 _MARGIN: Final = 1e-6
 """Degrees added around a search area, so that rounding excludes no member."""
+_DOUBT: Final = 1e-3
+_FAR: Final = 19e6
+"""Metres. Below `_FAR`, the C library's rounding changes a distance by less than a thousandth of `_DOUBT`. Nearer to
+the antipode, the arcsine magnifies it."""
 _spread: Final = [sum((number >> bit & 1) << 2 * bit for bit in range(8)) for number in range(256)]
 """Lookup table that spreads the bits of a byte over the even bit positions."""
 
@@ -67,14 +72,14 @@ def score_of(place: Coordinates, latitude_max: float = LATITUDE_MAX) -> int:
 
 def place_of(score: float) -> Coordinates:
     """Decode a score to the centre of its cell. Scores are clamped, because ZADD can set any, even infinity."""
-    bits = f"{int(min(max(score, 0), 2**64 - 1)):064b}"
+    bits = f"{int(score if 0 <= score < 2**64 else 0 if score < 0 else 2**64 - 1):064b}"
     longitude, latitude = _middle(int(bits[::2], 2), LONGITUDE_MAX), _middle(int(bits[1::2], 2), LATITUDE_MAX)
     return Coordinates(longitude, latitude)
 
 
 def _middle(number: int, most: float) -> float:
-    low, high = (-most + each * 1.0 / (1 << _STEPS) * (2 * most) for each in (number, number + 1))
-    return max(min((low + high) / 2, most), -most)
+    low, high = -most + number / _CELLS * (2 * most), -most + (number + 1) / _CELLS * (2 * most)
+    return (low + high) / 2 if number < _CELLS else most
 
 
 def distance(one: Coordinates, other: Coordinates, trigonometry: Trigonometry = PORTABLE) -> float:
@@ -89,6 +94,11 @@ def distance(one: Coordinates, other: Coordinates, trigonometry: Trigonometry = 
     return 2.0 * EARTH_RADIUS * asin(min(half_chord, 1.0))
 
 
+Found = tuple[float, bytes, float]
+"""A member in an area: its estimated distance from the centre, its name and its score. An estimate may differ between
+machines, so it must never reach a reply."""
+
+
 class Area(NamedTuple):
     """A search area: a circle or a rectangle."""
 
@@ -99,28 +109,49 @@ class Area(NamedTuple):
     is_circle: bool
     trigonometry: Trigonometry = PORTABLE
 
-    def distance_of(self, place: Coordinates) -> float | None:
-        """Return the distance from the centre in metres, or None if *place* is outside the area."""
+    def distance_of(self, score: float) -> float:
+        """Return the exact distance from the centre, in metres."""
+        return distance(self.centre, place_of(score), self.trigonometry)
+
+    def _estimate(self, one: Coordinates, other: Coordinates, limit: float = -math.inf) -> float:
+        """Return a distance that is well within `_DOUBT` of the exact one, and on the same side of *limit*.
+
+        Portable trigonometry is twenty times slower, so it is used only where the last digits could matter.
+        """
+        metres = distance(one, other, OF_THE_C_LIBRARY)
+        return metres if metres < _FAR and abs(metres - limit) > _DOUBT else distance(one, other, self.trigonometry)
+
+    def _estimate_inside(self, place: Coordinates) -> float | None:
+        """Estimate the distance from the centre, or return None if *place* is outside the area."""
+        reach = self.width / 2
         if self.is_circle:
-            metres = distance(self.centre, place, self.trigonometry)
-            return metres if metres <= self.width / 2 else None
+            metres = self._estimate(self.centre, place, reach)
+            return metres if metres <= reach else None
         if EARTH_RADIUS * abs(place.latitude * _RADIAN - self.centre.latitude * _RADIAN) > self.height / 2:
             return None
-        if distance(place, Coordinates(self.centre.longitude, place.latitude), self.trigonometry) > self.width / 2:
+        if self._estimate(place, Coordinates(self.centre.longitude, place.latitude), reach) > reach:
             return None
-        return distance(self.centre, place, self.trigonometry)
+        return self._estimate(self.centre, place)
 
     def candidates(self, members: SortedSet) -> list[range]:
         """Return the rank ranges that may lie in the search area."""
         return [range(*(members.count_before((float(end), b"")) for end in ends)) for ends in self._ranges()]
 
-    def members(self, members: SortedSet, candidates: list[range]) -> Iterator[tuple[float, bytes, float]]:
-        """Yield the score, name and distance from the centre of each candidate inside the area."""
+    def members(self, members: SortedSet, candidates: list[range]) -> Iterator[Found]:
+        """Yield each candidate inside the area."""
         for ranks in candidates:
             for score, member in members.ordered[ranks.start : ranks.stop]:
-                metres = self.distance_of(place_of(score))
-                if metres is not None:
-                    yield score, member, metres
+                if (metres := self._estimate_inside(place_of(score))) is not None:
+                    yield metres, member, score
+
+    def nearest_first(self, members: Iterable[Found]) -> list[Found]:
+        """Sort by exact distance, and then by name."""
+        found = sorted(members)
+        close = [at for at in range(1, len(found)) if found[at][0] - found[at - 1][0] <= _DOUBT]
+        exact = cache(self.distance_of)  # many members may share a place
+        for at in {*close, *(at - 1 for at in close)}:
+            found[at] = exact(found[at][2]), *found[at][1:]
+        return sorted(found)
 
     def _ranges(self) -> list[tuple[int, int]]:
         """Return sorted, disjoint score ranges that cover the area."""

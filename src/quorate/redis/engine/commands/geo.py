@@ -24,7 +24,7 @@ from quorate.redis.engine.commands.sorted_set_ranges import store
 from quorate.redis.engine.commands.sorted_sets import read, zadd
 from quorate.redis.engine.errors import SYNTAX, CommandError
 from quorate.redis.engine.numbers import format_long_double
-from quorate.redis.engine.reply import EMPTY_ARRAY, array, bulk, integer
+from quorate.redis.engine.reply import array, bulk, integer
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.work import A_NEW_BYTE
 
@@ -246,30 +246,31 @@ def _answer(call: Call, search: _Search, storing: str) -> bytes:
         raise CommandError(f"ERR {storing} is not compatible with WITHDIST, WITHHASH and WITHCOORD options")
     if search.is_any and not search.most:
         raise CommandError("ERR the ANY argument requires COUNT argument")
-    found: list[tuple[float, bytes, float]] = []
-    if search.members is not None and search.centre is not None and search.size is not None:
-        area = Area(search.centre, *search.size, _trigonometry(call))
-        candidates = area.candidates(search.members)
-        call.work.spend(_A_CANDIDATE * sum(map(len, candidates)))
-        found = list(area.members(search.members, candidates))
+    assert search.centre is not None
+    assert search.size is not None
+    area, members = Area(search.centre, *search.size, _trigonometry(call)), search.members or SortedSet()
+    candidates = area.candidates(members)
+    call.work.spend(_A_CANDIDATE * sum(map(len, candidates)))
+    found = list(area.members(members, candidates))
     if search.order or (search.most and not search.is_any):
-        found.sort(key=lambda each: (each[2], each[1]), reverse=search.order == b"DESC")
+        found = area.nearest_first(found)[:: -1 if search.order == b"DESC" else 1]
     found = found[: search.most or None]
     call.work.spend(_A_PLACE * len(found) * (b"WITHCOORD" in search.shown))
     if search.target is not None:
         call.work.spend(A_NEW_BYTE * sum(len(name) for _, name, _ in found))
-        members = [(name, metres / search.unit if search.stores_distances else score) for score, name, metres in found]
-        store(call, search.target, members)
-        return integer(len(members))
+        in_units = search.stores_distances
+        scored = [(name, area.distance_of(score) / search.unit if in_units else score) for _, name, score in found]
+        store(call, search.target, scored)
+        return integer(len(scored))
     if not search.shown:
-        return array(bulk(member) for _, member, _ in found) if found else EMPTY_ARRAY
-    return array(_describe(call, search, *each) for each in found)
+        return array(bulk(member) for _, member, _ in found)
+    return array(_describe(call, search, area, score, member) for _, member, score in found)
 
 
-def _describe(call: Call, search: _Search, score: float, member: bytes, metres: float) -> bytes:
+def _describe(call: Call, search: _Search, area: Area, score: float, member: bytes) -> bytes:
     parts = [bulk(member)]
     if b"WITHDIST" in search.shown:
-        parts.append(bulk(b"%.4f" % (metres / search.unit)))
+        parts.append(bulk(b"%.4f" % (area.distance_of(score) / search.unit)))
     if b"WITHHASH" in search.shown:
         parts.append(integer(int(score)))
     if b"WITHCOORD" in search.shown:

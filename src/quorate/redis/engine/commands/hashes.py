@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import chain
 
 from quorate import features
 from quorate.redis.engine.arguments import integer_argument, random_count_argument
@@ -77,7 +78,7 @@ def hgetall(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def _flat(pairs: Iterable[tuple[bytes, bytes]]) -> list[bytes]:
-    return [part for pair in pairs for part in pair]
+    return list(chain.from_iterable(pairs))
 
 
 def hkeys(call: Call, arguments: list[bytes]) -> bytes:
