@@ -17,6 +17,7 @@ from quorate.redis.engine import RedisService
 from quorate.redis.engine.limits import Limits
 from quorate.redis.migration.comparing import Comparison, are_equal, compare_all
 from quorate.redis.migration.endpoint import CheckpointEndpoint, ClusterEndpoint, MovingFailed, sizes
+from quorate.redis.migration.fetching import fetch
 from quorate.redis.migration.file import write_file
 from quorate.redis.migration.reading import Reading
 from quorate.redis.migration.server import PASSWORD_VARIABLE, ServerEndpoint, TlsFiles, parse_url
@@ -83,6 +84,56 @@ def test_differences_are_found(filled: Any, redis_port: int, subject: Any) -> No
     assert not comparison.is_equal
     assert sorted(comparison.examples) == [(0, b"hash"), (5, b"set"), (15, b"hash")]
     assert (comparison.different, comparison.missing_libraries) == (3, 1)
+
+
+def file_of(path: Path, *keys: rdb.Key) -> Reading:
+    with path.open("wb") as file:
+        writer = rdb.SnapshotWriter(file.write)
+        for key in keys:
+            writer.add(key)
+        writer.end()
+    return Reading("file", path)
+
+
+@pytest.mark.parametrize("others", [0, 3])
+@pytest.mark.parametrize(
+    ("value", "commands"),
+    [
+        (b"a", "PEXPIRE key 100000"),
+        (b"a", "DEL key; RPUSH key a"),
+        (rdb.List([b"a"]), "DEL key; SADD key a"),
+        (rdb.Set([b"a"]), "SET key a"),
+        (rdb.Hash({b"f": b"a"}), "HPEXPIRE key 100000 FIELDS 1 f"),
+    ],
+)
+def test_a_copy_with_another_type_or_the_only_deadline_differs(subject, tmp_path, value, commands, others):
+    keys = [rdb.Key(0, b"key", value), *(rdb.Key(0, b"%d" % number, value) for number in range(others))]
+    reading, cluster = file_of(tmp_path / "dump.rdb", *keys), ClusterEndpoint(Service(subject))
+    asyncio.run(write_all(reading, cluster, nothing))
+    for command in commands.split(";"):
+        subject.ask(*command.split())
+
+    assert asyncio.run(compare_all(reading, cluster, nothing)).examples == [(0, b"key")]
+
+
+@pytest.mark.parametrize("deadline", [-5, 0, 1, IN_2050])
+def test_a_string_keeps_its_deadline(subject, tmp_path, deadline):
+    reading = file_of(tmp_path / "dump.rdb", rdb.Key(0, b"key", b"a", deadline))
+    asyncio.run(write_all(reading, ClusterEndpoint(Service(subject)), nothing))
+
+    assert subject.ask("PEXPIRETIME", "key") == b":%d\r\n" % (deadline if deadline == IN_2050 else -2)
+
+
+def test_a_key_that_expires_while_it_is_read_does_not_become_permanent(subject):
+    class Slow(ClusterEndpoint):
+        async def run(self, database, commands, *, only_reads=False):
+            replies = await super().run(database, commands)
+            subject.time += 2_000_000 * (commands[0][0] == b"GET")
+            return replies
+
+    subject.ask("SET", "session", "a", "PX", 1000)
+
+    assert asyncio.run(fetch(Slow(Service(subject)), 0, [b"session"])) == []
 
 
 def test_a_checkpoint_gives_the_keys_that_commands_give(subject: Any) -> None:

@@ -17,7 +17,7 @@ _NAMES_MAX: Final = 10
 """Maximum number of differing keys reported by name."""
 _TOLERANCE: Final = 1000
 """Allowed difference between expiry times, in milliseconds. Some servers report only a relative TTL."""
-_MILLISECONDS: Final = 1000
+_KINDS: Final = {bytes: b"string", rdb.List: b"list", rdb.Set: b"set", rdb.Hash: b"hash", rdb.SortedSet: b"zset"}
 
 
 class Difference(NamedTuple):
@@ -49,7 +49,7 @@ class Comparison:
 
     def add(self, key: rdb.Key, other: rdb.Key | None) -> None:
         """Compare a source key with its copy *other*, which is None if the target lacks it."""
-        if type(key.value) is bytes and key == other:  # by far the most common case
+        if other and key == other and type(key.value) is type(other.value):  # by far the most common case
             self.keys += 1
             return
         now = time.time_ns() // 1_000_000
@@ -128,5 +128,7 @@ async def _pairs(batch: Batch, endpoint: Endpoint) -> Iterator[tuple[rdb.Key, rd
         return iter(())
     names = [key.name for key in keys]
     large = {key.name for key in keys if type(key.value) is not bytes and size_of(key.value) > BATCH_BYTES}
-    found = {key.name: key for key in await fetch(endpoint, keys[0].database, names, ignore, large=large)}
+    expected = {key.name: kind for key in keys if key.name not in large and (kind := _KINDS.get(type(key.value)))}
+    copies = await fetch(endpoint, keys[0].database, names, ignore, large=large, expected=expected)
+    found = {key.name: key for key in copies}
     return ((key, found.get(key.name)) for key in keys)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from functools import partial
-from itertools import takewhile
 from typing import Any, Final, Protocol
 
 import hiredis
@@ -51,8 +51,10 @@ class ClusterEndpoint:
         """Execute *commands* and return their decoded replies, resending any that the work budget postponed."""
         replies: list[Any] = []
         while len(replies) < len(commands):
-            first, *others = await self._run_at_once(database, commands[len(replies) :], only_reads)
-            replies += [first, *takewhile(lambda reply: _code_of(reply) is not Code.POSTPONED, others)]
+            some = await self._run_at_once(database, commands[len(replies) :], only_reads)
+            while len(some) > 1 and _code_of(some[-1]) is Code.POSTPONED:
+                some.pop()
+            replies += some
         return replies
 
     async def _run_at_once(self, database: int, commands: Sequence[Command], only_reads: bool) -> list[Any]:
@@ -108,14 +110,16 @@ def is_unknown_command(reply: object) -> bool:
     return _code_of(reply) is Code.UNKNOWN_COMMAND
 
 
+def counts_in(info: bytes) -> dict[int, dict[bytes, bytes]]:
+    """Return what a reply to INFO says about each non-empty database, such as `keys` and `expires`."""
+    rows = re.findall(rb"(?m)^db([0-9]+):(.*)", info)
+    return {int(number): dict(re.findall(rb"(\w+)=([0-9]+)", facts)) for number, facts in rows}
+
+
 async def sizes(endpoint: Endpoint) -> dict[int, int]:
     """Return the number of keys in each non-empty database."""
-    found = {}
-    for line in (await ask(endpoint, b"INFO", b"keyspace")).split(b"\r\n"):
-        if line.startswith(b"db"):
-            name, _, facts = line.partition(b":keys=")
-            found[int(name[2:])] = int(facts.partition(b",")[0])
-    return found
+    counts = counts_in(await ask(endpoint, b"INFO", b"keyspace"))
+    return {number: int(facts[b"keys"]) for number, facts in counts.items()}
 
 
 async def why_partial(server: Endpoint) -> str:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from itertools import compress
+from types import MappingProxyType
 from typing import Any, Final
 
 import hiredis
@@ -16,6 +16,7 @@ from quorate.redis.migration.endpoint import (
     ClusterEndpoint,
     Endpoint,
     MovingFailed,
+    counts_in,
     given,
     is_too_much,
     is_unknown_command,
@@ -26,7 +27,7 @@ from quorate.redis.rdb.values import LATEST_FIELD_DEADLINE
 
 Skip = Callable[[rdb.Skipped], None]
 """A callback that is called for each item that cannot be migrated."""
-_NO_DEADLINE: Final = -1
+_NO_DEADLINE, _GONE = -1, -2
 _A_TIME: Final = 16
 """Bytes of an expiry time in a reply."""
 _MILLISECONDS: Final = 1000
@@ -86,36 +87,45 @@ async def fetch(
     *,
     is_newer: bool = False,
     large: Container[bytes] = (),
+    expected: Mapping[bytes, bytes] = MappingProxyType({}),
 ) -> list[rdb.Key]:
     """Fetch the values and expiry times of those *names* that exist.
 
     *is_newer* marks an unknown server version, whose values are read with DUMP because ordinary commands may not show
-    everything. Keys listed in *large*, or found to be large, are read in pieces.
+    everything. Keys listed in *large*, or found to be large, are read in pieces. *expected* has the likely types
+    of keys that one command reads, which saves asking for them.
     """
     if isinstance(endpoint, CheckpointEndpoint):
         return list(map(as_redis_reads_it, endpoint.export(database, names)))
-    kinds = {}
-    for name, kind in zip(names, await _types(endpoint, database, names), strict=True):
+    kinds, unknown = dict(expected), [name for name in names if name not in expected]
+    for name, kind in zip(unknown, await _types(endpoint, database, unknown), strict=True):
         if kind in _READING:
             kinds[name] = kind
         elif kind != b"none":
             skip(rdb.Skipped(database, name, f"a value of the type {repr(kind)[2:-1]}"))
     if not kinds:
         return []
-    values, deadlines = await asyncio.gather(
-        _values(endpoint, database, kinds, skip, is_newer, large), _deadlines(endpoint, database, list(kinds))
-    )
-    keys = [
-        rdb.Key(database, name, value, deadline)
-        for name, deadline in zip(kinds, deadlines, strict=True)
-        if (value := values.get(name)) is not None
-    ]
-    keys = await _with_field_deadlines(endpoint, database, keys)
+    # Ask first: the last deadline may pass during the reading.
+    [info] = await endpoint.run(database, [[b"INFO", b"keyspace"]], only_reads=True)
+    counts = counts_in(info).get(database, {}) if isinstance(info, bytes) else {}
+    values = await _values(endpoint, database, kinds, skip, is_newer, large, expected)
+    found = {name: value for name in kinds if (value := values.get(name)) is not None}
+    has_deadlines = found and counts.get(b"expires") != b"0"
+    deadlines = await _deadlines(endpoint, database, list(found)) if has_deadlines else dict.fromkeys(found)
+    keys = [rdb.Key(database, name, found[name], deadline) for name, deadline in deadlines.items()]
+    if counts.get(b"subexpiry") != b"0":
+        keys = await _with_field_deadlines(endpoint, database, keys)
     return list(map(as_redis_reads_it, keys)) if isinstance(endpoint, ClusterEndpoint) else keys
 
 
 async def _values(
-    endpoint: Endpoint, database: int, kinds: dict[bytes, bytes], skip: Skip, is_newer: bool, large: Container[bytes]
+    endpoint: Endpoint,
+    database: int,
+    kinds: dict[bytes, bytes],
+    skip: Skip,
+    is_newer: bool,
+    large: Container[bytes],
+    expected: Container[bytes],
 ) -> dict[bytes, rdb.Value | None]:
     """Read the values of the keys in *kinds*, which maps names to Redis types. A vanished key has no value."""
     is_cluster = isinstance(endpoint, ClusterEndpoint)
@@ -126,12 +136,16 @@ async def _values(
     if streams := [name for name in divisible - divided if kinds[name] == b"stream"]:
         divided.update(compress(streams, await has_large_groups(endpoint, database, streams)))
     ways = {name: _DUMP if is_newer else _READING[kind] for name, kind in kinds.items() if name not in divided}
-    commands = [[verb, name, *rest] for name, (verb, *rest) in ways.items()]
-    replies = await endpoint.run(database, commands, only_reads=True) if commands else []
+    # A cluster answers a pipeline natively if it has only GETs.
+    gets = [(b"GET", name) for name, way in ways.items() if way[0] == b"GET"]
+    others = [(way[0], name, *way[1:]) for name, way in ways.items() if way[0] != b"GET"]
+    replies = [one for some in (gets, others) if some for one in await endpoint.run(database, some, only_reads=True)]
     values: dict[bytes, rdb.Value | None] = {}
-    for (verb, name, *_), reply in zip(commands, replies, strict=True):
-        if len(commands) > 1 and isinstance(reply, hiredis.ReplyError):
-            # They may be too large together, or this one has just become another type.
+    for (verb, name, *_), reply in zip(gets + others, replies, strict=True):
+        if verb == b"GET" and type(reply) is bytes:
+            values[name] = reply
+        elif isinstance(reply, hiredis.ReplyError) and (len(ways) > 1 or name in expected):
+            # They may be too large together, or this one has another type.
             values |= {key.name: key.value for key in await fetch(endpoint, database, [name], skip, is_newer=is_newer)}
         elif name in divisible and is_too_much(reply):
             divided.add(name)
@@ -161,7 +175,7 @@ def as_redis_reads_it(key: rdb.Key) -> rdb.Key:
 
 
 async def _types(endpoint: Endpoint, database: int, names: Sequence[bytes]) -> list[bytes]:
-    replies = await endpoint.run(database, [[b"TYPE", name] for name in names], only_reads=True)
+    replies = await endpoint.run(database, [[b"TYPE", name] for name in names], only_reads=True) if names else []
     return [given(reply, endpoint, database, name) for name, reply in zip(names, replies, strict=True)]
 
 
@@ -213,13 +227,15 @@ _VALUES: Final[dict[bytes, Callable[[Any], rdb.Value]]] = {
 """Converts the reply of each read command to a value."""
 
 
-async def _deadlines(endpoint: Endpoint, database: int, names: Sequence[bytes]) -> list[int | None]:
-    """Return each key's expiry time in Unix milliseconds, or None. Falls back to PTTL before Redis 7."""
-    replies = await endpoint.run(database, [[b"PEXPIRETIME", name] for name in names], only_reads=True)
-    if not isinstance(replies[0], hiredis.ReplyError):
-        return [None if reply < 0 else reply for reply in replies]
-    time, *replies = await endpoint.run(database, [[b"TIME"], *([b"PTTL", name] for name in names)], only_reads=True)
-    if isinstance(time, hiredis.ReplyError):
-        raise MovingFailed(f"{endpoint.name} refuses TIME: {time}")
-    now = int(time[0]) * _MILLISECONDS + int(time[1]) // _MILLISECONDS
-    return [None if reply < 0 else now + reply for reply in replies]
+async def _deadlines(endpoint: Endpoint, database: int, names: Sequence[bytes]) -> dict[bytes, int | None]:
+    """Return the expiry time in Unix milliseconds, or None, of each key that still exists. Falls back to PTTL before
+    Redis 7."""
+    now, replies = 0, await endpoint.run(database, [[b"PEXPIRETIME", name] for name in names], only_reads=True)
+    if isinstance(replies[0], hiredis.ReplyError):
+        commands = [[b"TIME"], *([b"PTTL", name] for name in names)]
+        time, *replies = await endpoint.run(database, commands, only_reads=True)
+        if isinstance(time, hiredis.ReplyError):
+            raise MovingFailed(f"{endpoint.name} refuses TIME: {time}")
+        now = int(time[0]) * _MILLISECONDS + int(time[1]) // _MILLISECONDS
+    times = zip(names, replies, strict=True)
+    return {name: None if time == _NO_DEADLINE else now + time for name, time in times if time != _GONE}

@@ -12,7 +12,7 @@ from typing import Any, Final
 import hiredis
 
 from quorate.redis import rdb
-from quorate.redis.migration.endpoint import Command, Endpoint, MovingFailed
+from quorate.redis.migration.endpoint import ClusterEndpoint, Command, Endpoint, MovingFailed
 from quorate.redis.migration.fetching import Skip, refuse
 from quorate.redis.migration.omissions import RefusedLibrary
 from quorate.redis.migration.pieces import in_groups
@@ -25,10 +25,15 @@ _BYTES_IN_PROGRESS: Final = 4 << 20
 _BATCHES_IN_PROGRESS: Final = 16
 
 
-def commands_for(key: rdb.Key) -> Iterator[list[bytes]]:
+def commands_for(key: rdb.Key, knows_pxat: bool = False) -> Iterator[list[bytes]]:
     """Yield the commands that overwrite a key with this value and expiry time."""
     name = key.name
     match key.value:
+        case bytes(text) if knows_pxat and key.deadline is not None and key.deadline > 0:
+            yield [b"SET", name, text, b"PXAT", b"%d" % key.deadline]
+            return
+        case bytes(text):
+            yield [b"SET", name, text]
         case rdb.List(elements):
             yield from _added(b"RPUSH", name, [(element,) for element in elements])
         case rdb.Set(members):
@@ -42,8 +47,6 @@ def commands_for(key: rdb.Key) -> Iterator[list[bytes]]:
             yield from commands_for_stream(name, stream)
         case rdb.Stream() as stream:
             yield [b"RESTORE", name, b"0", rdb.dump(stream), b"REPLACE"]
-        case text:
-            yield [b"SET", name, text]
     if key.deadline is not None:
         yield [b"PEXPIREAT", name, b"%d" % key.deadline]
 
@@ -61,21 +64,32 @@ def _expiring(name: bytes, deadlines: Mapping[bytes, int]) -> Iterator[list[byte
 
 async def write_batch(endpoint: Endpoint, batch: Batch, skip: Skip = refuse) -> None:
     """Write all of a batch, one operation after the other. Raises MovingFailed if something is refused."""
-    database, commands, size = 0, list[Command](), 0
+    keys: dict[bool, list[rdb.Key]] = {True: [], False: []}
     for item in batch.items:
         if isinstance(item, rdb.Library):
             await _load(endpoint, item, skip)
-            continue
-        database = item.database
-        for command in commands_for(item):
+        else:
+            keys[_is_common(item)].append(item)
+    for some in filter(None, keys.values()):
+        await _write_keys(endpoint, some)
+
+
+def _is_common(key: rdb.Key) -> bool:
+    """Whether a cluster writes *key* natively. After any other, it would run the rest of the operation in Python."""
+    return type(key.value) is bytes or (key.deadline is None and type(key.value) in (rdb.Hash, rdb.List, rdb.Set))
+
+
+async def _write_keys(endpoint: Endpoint, keys: Sequence[rdb.Key]) -> None:
+    commands, size, knows_pxat = list[Command](), 0, isinstance(endpoint, ClusterEndpoint)
+    for key in keys:
+        for command in commands_for(key, knows_pxat):
             command_size = sum(map(len, command)) + _AROUND_A_WORD * len(command)
             if commands and size + command_size > 2 * BATCH_BYTES:
-                await _run(endpoint, database, commands)
+                await _run(endpoint, key.database, commands)
                 commands, size = [], 0
             commands.append(command)
             size += command_size
-    if commands:
-        await _run(endpoint, database, commands)
+    await _run(endpoint, keys[0].database, commands)
 
 
 async def _load(endpoint: Endpoint, library: rdb.Library, skip: Skip) -> None:

@@ -145,7 +145,8 @@ def read_value(source: Source, form: int, is_valkey: bool = False) -> Value:
         raise
     except (IndexError, ValueError, OverflowError) as error:
         raise MalformedData(str(error)) from None
-    _check(value)
+    if form != STRING:
+        _check(value)
     return value
 
 

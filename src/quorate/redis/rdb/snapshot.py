@@ -94,6 +94,12 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
         name, is_slot = None, code == Code.SLOT
         try:
             match code:
+                case _ if code < _FIRST_CODE:
+                    name = source.string()
+                    yield Key(database, name, read_value(source, code, is_valkey), deadline)
+                    deadline = None
+                    for key, text in source.short_strings(STRING):
+                        yield Key(database, key, text)
                 case Code.DATABASE:
                     database = source.length()
                 case Code.SECONDS:
@@ -106,13 +112,8 @@ def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> 
                     fact = source.string(), source.string()
                     is_append_only |= fact in _APPEND_ONLY_FACTS
                     is_slot = fact[0] == b"slot-info"
-                case _ if code >= _FIRST_CODE:
-                    _skip(source, code)
                 case _:
-                    name = source.string()
-                    yield Key(database, name, read_value(source, code, is_valkey), deadline)
-                    deadline = None
-                    yield from (Key(database, key, text) for key, text in source.short_strings(STRING))
+                    _skip(source, code)
         except Unsupported as what:
             skip(Skipped(database, name, str(what), deadline))
             deadline = None

@@ -123,7 +123,10 @@ class Source:
 
     def byte(self) -> int:
         """Read one byte."""
-        return self.take(1)[0]
+        if self.steps < 1 or (place := self._place) == len(self._block):
+            return self.take(1)[0]
+        self.steps, self._place = self.steps - 1, place + 1
+        return self._block[place]
 
     def length(self) -> int:
         """Read a length-encoded integer."""
