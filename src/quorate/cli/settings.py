@@ -17,7 +17,7 @@ from quorate.cli.common.directory import (
 )
 from quorate.cli.common.output import print_json, print_table
 from quorate.cli.common.terminal import Terminal, has_terminal
-from quorate.config import NEWER_SWITCHES, Settings
+from quorate.config import Settings
 from quorate.errors import ConfigurationError
 
 
@@ -45,9 +45,6 @@ def settings(options: Options, as_json: bool, changes: tuple[str, ...]) -> None:
     """
     if changes:
         wanted = dict(map(parse_setting, changes))
-        for name in filter(wanted.get, NEWER_SWITCHES):  # replicas cannot tell the release of a client
-            older = f"clients and gateways older than state format {NEWER_SWITCHES[name]}"
-            click.echo(f"WARNING: {older} cannot connect with {name} set: upgrade them first", err=True)
         if not has_terminal():  # a setting loses no data, so a script needs no --yes
             options = options._replace(ui=Terminal(as_json, is_confirmed=True))
         run_change(change_settings(options, wanted), as_json)
