@@ -23,13 +23,14 @@ class Usage(NamedTuple):
 
 
 def memory_usage(sharers: int = 1) -> Usage:
-    """Return the lowest limit: an rlimit, or one of *sharers* equal parts of the cgroup's or the machine's memory.
-    Of a limited address space, only what libraries and mapped files leave is for data."""
+    """Return this process's memory limit and its use of it. The limit is the lowest of its rlimits and of its share of
+    the cgroup or the machine, which *sharers* replicas divide equally."""
     shared = min([os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"), *cgroup_limits(Path("/"))]) // sharers
     limits = [(shared, "RssAnon")]
     if (data := resource.getrlimit(resource.RLIMIT_DATA)[0]) != resource.RLIM_INFINITY:
         limits.append((data, "VmData"))
     if (space := resource.getrlimit(resource.RLIMIT_AS)[0]) != resource.RLIM_INFINITY:
+        # Libraries and mapped files take address space too.
         limits.append((max(0, space - process_bytes("VmSize") + process_bytes("VmData")), "VmData"))
     limit, field = min(limits)
     return Usage(limit, process_bytes(field))

@@ -223,8 +223,8 @@ def trim_heap(trim_threshold: int, mmap_threshold: int) -> None:
 
 
 def spare_address_space() -> None:
-    """Under an rlimit, memory counts even if it is only reserved. Then let new threads have small stacks and share one
-    heap: glibc would reserve 8 and 64 MiB for each."""
+    """Under an rlimit, give new threads small stacks and one shared heap. glibc would reserve 8 and 64 MiB for each
+    thread, and an rlimit counts what is reserved."""
     limits = {resource.getrlimit(kind)[0] for kind in (resource.RLIMIT_AS, resource.RLIMIT_DATA)}
     if limits != {resource.RLIM_INFINITY}:
         import ctypes

@@ -84,8 +84,8 @@ def settle(bank):
 @pytest.fixture
 def small_steps(monkeypatch):
     monkeypatch.setattr(btree, "FANOUT", 4)
-    monkeypatch.setattr(index_trees, "ENTRIES_PER_STEP", 4)
-    monkeypatch.setattr(index_trees, "ENTRIES_PER_TICK", 4)
+    monkeypatch.setattr(index_trees, "ENTRIES_AT_ONCE", 4)
+    monkeypatch.setattr(index_trees, "ENTRIES_IN_BACKGROUND", 4)
 
 
 class Judge:

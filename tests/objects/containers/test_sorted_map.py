@@ -244,7 +244,7 @@ def test_a_field_changes_from_a_map_and_back_and_leaves_no_rows(bank_of, last):
 def tick(monkeypatch):
     """Make a map of more than ten entries a large one."""
     monkeypatch.setattr(sorted_map, "INDEXED_PER_CALL_MAX", 10)
-    monkeypatch.setattr(index_trees, "ENTRIES_PER_STEP", 5)
+    monkeypatch.setattr(index_trees, "ENTRIES_AT_ONCE", 5)
     return lambda bank: bank.service.tick(Context(b"", bank.time, b"", 1))
 
 

@@ -50,7 +50,7 @@ def restored(shop, name):
 @pytest.mark.usefixtures("replicas_in_process")
 def test_it_survives_a_state_transfer_a_restore_and_restarts(bank_of, tmp_path, monkeypatch):
     monkeypatch.setattr(sorted_map, "INDEXED_PER_CALL_MAX", 10)
-    monkeypatch.setattr(index_trees, "ENTRIES_PER_STEP", 3)
+    monkeypatch.setattr(index_trees, "ENTRIES_AT_ONCE", 3)
     monkeypatch.setattr(btree, "FANOUT", 4)
     bank, random = bank_of(PLAIN), Random(1)
     shop = Shop(tmp_path, service=bank.path.stem)

@@ -31,10 +31,10 @@ from quorate.objects.values.order import sort_key
 if TYPE_CHECKING:
     from quorate.objects.containers.map import Map
 
-ENTRIES_PER_STEP: Final = 250
-"""The size of a map that is indexed at once, and a tick's step in the index of a `SortedMap`. It is 10 to 20 ms."""
-ENTRIES_PER_TICK: Final = 50
-"""A tick's step in a large `Index`. While a reply waits for the disk, several ticks may run."""
+ENTRIES_AT_ONCE: Final = 250
+"""The most entries that one call or tick indexes, in 10 to 20 ms. A larger map is indexed in the background."""
+ENTRIES_IN_BACKGROUND: Final = 50
+"""The entries that a tick adds to a large `Index`. They are few, as one reply may wait for several ticks."""
 _KEY_BYTES_MAX: Final = 4096
 _NAMED_MAX: Final = 20
 _DUPLICATE: Final = b"\0"
@@ -231,7 +231,7 @@ class IndexTree:
         return len(self._map)
 
     def _is_small(self) -> bool:
-        return len(self) <= ENTRIES_PER_STEP
+        return len(self) <= ENTRIES_AT_ONCE
 
     def _extend_index(self, most: int) -> None:
         """Index up to *most* entries, and stop at one that cannot be read or has no order."""

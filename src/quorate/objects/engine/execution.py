@@ -153,7 +153,7 @@ class Execution:
         self.owner_of = service.authority.owner_of
         self._load_work = 0
         self.addresses: dict[str, tuple[int, object]] = {}
-        """The number that stands for each address in a default `repr`, and its object, which keeps that address."""
+        """By address, the number that a default `repr` shows instead, and the object, so that none reuses it."""
         self._generators: dict[str, Random] = {}
         self._called: type | None = None
         """The class that the client or the timer has called."""

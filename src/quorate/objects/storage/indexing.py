@@ -71,9 +71,9 @@ def advance(classes: _Classes, rows: Rows) -> None:
     try:
         for build in unindexed(classes[name], rows, key) if name in classes else ():
             if not isinstance(build, IndexTree):
-                build._extend_index(index_trees.ENTRIES_PER_STEP)
+                build._extend_index(index_trees.ENTRIES_AT_ONCE)
                 return
-            build._extend_index(index_trees.ENTRIES_PER_TICK)
+            build._extend_index(index_trees.ENTRIES_IN_BACKGROUND)
             if not build.state.problem:
                 return
     except (TypeError, ValueError):
@@ -93,7 +93,7 @@ def unfinished(classes: _Classes, rows: Rows) -> Iterator[tuple[str, IndexTree]]
 
 def _visit_some(classes: _Classes, rows: Rows) -> None:
     (name, last), *others = _read_unvisited(rows.get(UNVISITED))
-    stored, work = classes[name], index_trees.ENTRIES_PER_STEP
+    stored, work = classes[name], index_trees.ENTRIES_AT_ONCE
     try:
         names = Names(rows, name).after(last, work)
     except LookupError:  # very many objects were deleted meanwhile
