@@ -17,6 +17,7 @@ from quorate.auth.keys import KeyPair
 from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.folders.creation import create_cluster
 from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, load_client, load_replica, render_configuration
+from quorate.messages.proofs import Complaint
 from quorate.messages.protocol import Inspect, Inspection, Outcome, Reply, Request
 from quorate.messages.reads import Answer, Await, Read, ReadReply
 from quorate.net.links import Identity, Link, Listener, listen
@@ -96,6 +97,8 @@ class FakeReplica:
                 reply = self.twist_read(self._read(message))
                 for each in self.links if reply is not None else ():
                     each.send(self.sealer.seal(reply))
+                continue
+            if isinstance(message, Complaint):
                 continue
             assert isinstance(message, Request)
             for replica in (self, *self.relay):

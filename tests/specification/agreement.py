@@ -1,7 +1,7 @@
 """Agreement on one sequence number n, for any number of replicas, views and digests.
 
-The names are the paper's: i and j are replicas, u, v and w views, d and e digests. The rule ids are those of
-docs/internals/protocol.md.
+The names are the paper's: i and j are replicas, u, v and w views, d and e digests. x is a request together with a
+result. The rule ids are those of docs/internals/protocol.md.
 
 There is no primary and no timer: a replica may vote for whatever its view allows, and leave a view at any moment. So
 early proposals, hand-overs and all rules of suspicion are special cases. A message can be received at any time after it
@@ -11,6 +11,7 @@ was sent, or never. A restart forgets no fact (DISK-1, DISK-2). A VIEW-CHANGE wi
 from specification.logic import (
     DIGEST,
     REPLICA,
+    RESULT,
     VIEW,
     Fact,
     Rule,
@@ -34,6 +35,15 @@ prepared = Fact("prepared", REPLICA, VIEW, DIGEST)
 decided = Fact("decided", REPLICA, DIGEST)
 relied = Fact("relied", REPLICA, VIEW, DIGEST)
 """In view v, i has executed n or a later number tentatively, with d at n."""
+
+replied = Fact("replied", REPLICA, RESULT, DIGEST)
+"""i has sent x in a REPLY, after executing n or a later number for good, with d at n."""
+replied_tentatively = Fact("replied_tentatively", REPLICA, RESULT, VIEW, DIGEST)
+"""i has sent x in a tentative REPLY that names view v, after executing n or a later number, with d at n."""
+accepted = Fact("accepted", RESULT)
+"""A correct client has returned x to its caller."""
+rests_on = Fact("rests_on", RESULT, DIGEST)
+"""The client has accepted x from a correct replica that had d at n. It does not know d; only the proof uses this."""
 
 p_is_empty = Fact("p_is_empty", REPLICA, VIEW)
 """The VIEW-CHANGE of i for view v has h < n, and nothing for n in P."""
@@ -134,6 +144,54 @@ def execute_tentatively(i, v, d):
             "prepared in this view, or decided": prepared(i, v, d) | decided(i, d),
         },
         then=[relied(i, v, d)],
+    )
+
+
+# Replies (OSDI'99 4.1, 5.1). A result depends on the batch of its request and on all below, so a REPLY takes a step for
+# each of these numbers. It names none of them, and equal replies may come from different ones. The client's step is
+# taken for the numbers on which all correct replies that it counts depend.
+
+
+def has_replied(j, x):
+    return exists(lambda d: replied(j, x, d))
+
+
+def has_replied_in(j, x, v):
+    return has_replied(j, x) | exists(lambda d: replied_tentatively(j, x, v, d))
+
+
+@spec.step
+def reply(i, x, d):
+    """TENT-1: only the reply for a decided batch is final."""
+    return Rule(when={"decided": decided(i, d)}, then=[replied(i, x, d)])
+
+
+@spec.step
+def reply_tentatively(i, x, v, d):
+    """TENT-4: it names the view of the execution, also if it is repeated in a later one."""
+    return Rule(when={"executed in that view": relied(i, v, d)}, then=[replied_tentatively(i, x, v, d)])
+
+
+@spec.step
+def accept_final(x):
+    """TENT-4."""
+    return Rule(
+        when={"f + 1 final replies": f_plus_one(lambda j: has_replied(j, x))},
+        then=[accepted(x), forall(lambda d: implies(exists(lambda j: replied(j, x, d)), rests_on(x, d)))],
+    )
+
+
+@spec.step
+def accept(x, v):
+    """TENT-4, RO-5."""
+
+    def is_its_source(d):
+        all_are_tentative = ~exists(lambda j: has_replied(j, x))
+        return exists(lambda j: replied(j, x, d) | (all_are_tentative & replied_tentatively(j, x, v, d)))
+
+    return Rule(
+        when={"a quorum of replies, final or of one view": quorum(lambda j: has_replied_in(j, x, v))},
+        then=[accepted(x), forall(lambda d: implies(is_its_source(d), rests_on(x, d)))],
     )
 
 
@@ -287,6 +345,30 @@ def overruled_views_were_left(w, d):
     return implies(exists(lambda v, e: first_commit(v, e) & (w < v) & (e != d)), one_in_every_quorum(left_early))
 
 
+@spec.invariant
+def final_replies_are_decided(i, x, d):
+    return implies(replied(i, x, d), decided(i, d))
+
+
+@spec.invariant
+def tentative_replies_name_their_view(i, x, v, d):
+    return implies(replied_tentatively(i, x, v, d), relied(i, v, d))
+
+
+@spec.invariant
+def accepted_has_a_source(x):
+    return implies(accepted(x), exists(lambda d: rests_on(x, d)))
+
+
+@spec.invariant
+def sources_have_grounds(x, d):
+    def is_backed(v):
+        has_quorum = quorum(lambda j: exists(lambda e: relied(j, v, e)))
+        return has_quorum & exists(lambda i: replied_tentatively(i, x, v, d))
+
+    return implies(rests_on(x, d), exists(lambda i: replied(i, x, d)) | exists(is_backed))
+
+
 # Theorems
 
 
@@ -324,6 +406,25 @@ def tentative_replies_stand(i, v, d, e):
     return implies(has_quorum & relied(i, v, d) & exists(lambda j: decided(j, e)), d == e)
 
 
+@spec.theorem(
+    replicas_agree,
+    tentative_replies_stand,
+    final_replies_are_decided,
+    tentative_replies_name_their_view,
+    accepted_has_a_source,
+    sources_have_grounds,
+)
+def an_accepted_result_is_never_undone(x):
+    """A correct replica has computed it with some batch at n, and no correct replica ever decides another."""
+
+    def stands(d):
+        was_sent = exists(lambda i: replied(i, x, d) | exists(lambda v: replied_tentatively(i, x, v, d)))
+        return was_sent & forall(lambda j, e: implies(decided(j, e), d == e))
+
+    return implies(accepted(x), exists(stands))
+
+
+spec.preserves(accept, sources_have_grounds, because=[tentative_replies_name_their_view])
 spec.preserves(
     choose_by_rule_a,
     passed_over_cannot_commit,

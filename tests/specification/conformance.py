@@ -12,7 +12,7 @@ from quorate.lab.sim.explore import Campaign
 from quorate.lab.sim.plan import Plan
 from quorate.lab.sim.world import EVENTS_MAX, Outcome
 from specification import agreement, reads, replay_agreement, replay_reads, replay_stuck_calls, stuck_calls
-from specification.recording import Recording
+from specification.recording import Recording, Transcript
 from specification.run import Refused
 
 SPECIFICATIONS = (agreement.spec, reads.spec, stuck_calls.spec)
@@ -42,6 +42,11 @@ class Checked(NamedTuple):
         return [*judged, f"the specification: {self.reason}"] if self.verdict is Verdict.REFUSED else judged
 
 
+def steps_of(transcript: Transcript) -> Counter[str]:
+    """Return how often each step was taken. Raises Refused."""
+    return sum((replay(transcript) for replay in REPLAYS), Counter())
+
+
 def check(plan: Plan, events_max: int = EVENTS_MAX) -> Checked:
     if plan.changes:
         with closing(world_of(plan, events_max=events_max)) as world:
@@ -52,7 +57,7 @@ def check(plan: Plan, events_max: int = EVENTS_MAX) -> Checked:
     if 3 * len(recording.liars) >= plan.replicas:
         return Checked(outcome, Verdict.NOT_CHECKED, "more than f replicas lie or lose their votes in all", Counter())
     try:
-        return Checked(outcome, Verdict.CONFORMS, "", sum((replay(recording) for replay in REPLAYS), Counter()))
+        return Checked(outcome, Verdict.CONFORMS, "", steps_of(recording.transcript()))
     except Refused as refusal:
         return Checked(outcome, Verdict.REFUSED, str(refusal), Counter())
 

@@ -30,6 +30,7 @@ OF_AGREEMENT = [
     "TENT-1",
     "TENT-2",
     "TENT-3",
+    "TENT-4",
     "DEC",
     "VC",
     "NV",

@@ -24,9 +24,10 @@ class Sort(Enum):
     NUMBER = ("m", "n", "since", "until")
     READ = ("r",)
     ROUND = ("k", "earlier", "later")
+    RESULT = ("x",)
 
 
-REPLICA, VIEW, DIGEST, NUMBER, READ, ROUND = Sort
+REPLICA, VIEW, DIGEST, NUMBER, READ, ROUND, RESULT = Sort
 ORDERED = (VIEW, NUMBER, ROUND)
 """These sorts have a total order `<`, and a first value."""
 

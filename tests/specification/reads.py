@@ -153,7 +153,8 @@ def a_read_is_never_stale(r, m, n):
 
 
 @spec.theorem(answers_are_committed, accepted_from_a_quorum)
-def a_read_is_never_undone(r, n):
+def a_read_names_a_committed_state(r, n):
+    """That the result comes from that state, though tentative batches without writes may follow it, is not shown."""
     return implies(accepted(r, n), exists(lambda i: committed(i, n)))
 
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import lru_cache
 from typing import Any, NamedTuple
 
+from quorate.config import Settings
 from quorate.core.context import Core
 from quorate.core.effects import Trace
 from quorate.core.ports import Context
@@ -96,6 +97,20 @@ class Completed(NamedTuple):
 Event = Started | Sent | Received | Stored | Traced | Kept | Ran | Wrote | Asked | Completed
 
 
+class Transcript(NamedTuple):
+    """The events of a world with fixed members, in order."""
+
+    replicas: int
+    settings: Settings
+    liars: Collection[int]
+    events: Sequence[Event]
+
+    def executions(self) -> list[Mapping[str, Any]]:
+        """The details of each batch that a correct replica has executed for good."""
+        traced = (one for one in self.events if isinstance(one, Traced) and one.replica not in self.liars)
+        return [one.details for one in traced if one.event == "executed"]
+
+
 @lru_cache(maxsize=1024)
 def message_in(frame: bytes) -> Message | None:
     try:
@@ -134,6 +149,9 @@ class Recording:
         return self._were_faulty | {
             node.address for node, disk in nodes if not node.is_correct or node.disk is not disk
         }
+
+    def transcript(self) -> Transcript:
+        return Transcript(self.plan.replicas, self.plan.settings, self.liars, self.events)
 
     def deliver(self, time: int, sender: int, receiver: int, frame: bytes) -> None:
         if receiver >= self.plan.replicas:
@@ -183,23 +201,26 @@ class Recording:
         listen(node.service, "install", lambda *_: forget())
 
     def _watch_attempts(self, node: ReplicaNode, core: Core) -> None:
-        """The records of stuck operations are written at once, and are not among the effects of a turn."""
         attempts = core.guard.attempts
-        if not isinstance(attempts, MemoryAttempts) or attempts in self._watched:
-            return
-        self._watched.add(attempts)
+        if isinstance(attempts, MemoryAttempts) and attempts not in self._watched:
+            self._watched.add(attempts)
+            watch_attempts(node.address, attempts, self.events)
 
-        def see_ran(number: int, digest: bytes, until: int | None) -> None:
-            self.events.append(Ran(node.address, number, digest, attempts.is_skipped(number, digest), until))
 
-        def see_kept(records: tuple[StuckRecord, ...]) -> None:
-            see_ran(*records[-1].operation)
-            self.events.append(Kept(node.address, records[-1]))
+def watch_attempts(replica: int, attempts: MemoryAttempts, events: list[Event]) -> None:
+    """The records of stuck operations are written at once, and are not among the effects of a turn."""
 
-        batches: deque[tuple[int, bytes]] = deque(maxlen=1)
-        listen(attempts, "begin", lambda number, digest: batches.append((number, digest)))
-        listen(attempts, "end", lambda is_executed: see_ran(*batches[0], None) if is_executed else None)
-        listen(attempts, "keep_stuck", see_kept)
+    def see_ran(number: int, digest: bytes, until: int | None) -> None:
+        events.append(Ran(replica, number, digest, attempts.is_skipped(number, digest), until))
+
+    def see_kept(records: tuple[StuckRecord, ...]) -> None:
+        see_ran(*records[-1].operation)
+        events.append(Kept(replica, records[-1]))
+
+    batches: deque[tuple[int, bytes]] = deque(maxlen=1)
+    listen(attempts, "begin", lambda number, digest: batches.append((number, digest)))
+    listen(attempts, "end", lambda is_executed: see_ran(*batches[0], None) if is_executed else None)
+    listen(attempts, "keep_stuck", see_kept)
 
 
 def listen(owner: object, method: str, listener: Callable[..., None]) -> None:

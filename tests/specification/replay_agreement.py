@@ -7,11 +7,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from quorate.messages.digests import NULL_DIGEST
-from quorate.messages.protocol import Commit, Decided, Message, NewView, Prepare, PrePrepare, ViewChange
-from quorate.messages.records import DecidedRecord, PreparedRecord, Record, ViewRecord
+from quorate.messages.protocol import Commit, Decided, Message, NewView, Prepare, PrePrepare, Reply, ViewChange
+from quorate.messages.records import CheckpointRecord, DecidedRecord, PreparedRecord, Record, ViewRecord
 from specification import agreement
-from specification.logic import DIGEST, VIEW
-from specification.recording import Received, Recording, Sent, Started, Stored, Traced, message_in
+from specification.logic import DIGEST, RESULT, VIEW
+from specification.recording import Completed, Received, Sent, Started, Stored, Traced, Transcript, message_in
+from specification.replay_replies import Acceptance, Answer, Replies
 from specification.run import Refused, Run
 
 
@@ -74,21 +75,23 @@ class Choice(NamedTuple):
         return [own, *(claim for report in self.reports for claim in report.claims(number))]
 
 
-Entry = tuple[Action, Heard] | Report | Choice
+Entry = tuple[Action, Heard] | Report | Choice | Answer | Acceptance
 
 
 class History:
     """The events of a world, sorted by sequence number. What is repeated counts when it first happens."""
 
-    def __init__(self, recording: Recording) -> None:
-        self.replicas, self.liars = recording.plan.replicas, recording.liars
-        self.proposal_is_vote = not recording.plan.settings.early_proposals
+    def __init__(self, transcript: Transcript) -> None:
+        self.replicas, self.liars = transcript.replicas, transcript.liars
+        self.proposal_is_vote = not transcript.settings.early_proposals
         self._now = 0
         self._actions: defaultdict[int, dict[Action, tuple[int, Heard]]] = defaultdict(dict)
         self._view_changes: dict[Message, tuple[int, Report | Choice]] = {}
         self._heard: defaultdict[tuple[int, int, bytes], Heard] = defaultdict(Heard)
         self._tentative: defaultdict[int, dict[int, bytes]] = defaultdict(dict)
-        for event in recording.events:
+        self._checkpoints = Counter[int]()
+        self._replies = Replies(transcript)
+        for event in transcript.events:
             self._now += 1
             match event:
                 case Received(receiver, message):
@@ -101,16 +104,19 @@ class History:
                     self._see_traced(event)
                 case Started(replica):
                     self._tentative[replica].clear()
+                case Completed(attempt, results):
+                    self._replies.see_accepted(self._now, attempt, results)
 
     def by_number(self) -> Iterator[tuple[int, list[Entry]]]:
         """Each number that a correct replica has spoken of, and all that concerns it, in order."""
         reports = [one for _, one in self._view_changes.values() if isinstance(one, Report)]
-        for number in sorted({*self._actions, *(number for one in reports for number in (*one.p, *one.q))}):
+        replies = self._replies.by_number()
+        for number in sorted({*self._actions, *replies, *(number for one in reports for number in (*one.p, *one.q))}):
             actions = self._actions[number]
             views = [action.view for action in actions if action.view is not None]
             views += [view for report in reports for view, _ in report.claims(number)]
             first_view = min(views, default=0)  # earlier ones know nothing of this number
-            entries = [(time, (action, heard)) for action, (time, heard) in actions.items()]
+            entries = [(time, (action, heard)) for action, (time, heard) in actions.items()] + replies[number]
             for time, one in self._view_changes.values():
                 if one.low_watermark < number and one.view >= first_view:
                     entries.append((time, one))
@@ -139,6 +145,8 @@ class History:
                     self._heard[key] = heard._replace(decided=heard.decided | {sender})
             case NewView():
                 self._add_view_change(message)
+            case Reply():
+                self._replies.see_received(message)
 
     def _see_sent(self, replica: int, message: Message) -> None:
         match message:
@@ -155,6 +163,17 @@ class History:
                 self._add_view_change(message)
                 for entry in message.chosen if isinstance(message, NewView) and self.proposal_is_vote else ():
                     self._add("vote", replica, message.view, entry.sequence_number, entry.digest)
+            case Reply():
+                self._see_reply(replica, message)
+
+    def _see_reply(self, replica: int, reply: Reply) -> None:
+        """A final reply may be the first sign of a decision."""
+        chain, checkpoint = self._tentative[replica], self._checkpoints[replica]
+        for number, digest in self._replies.final_batches(reply, chain).items():
+            if number > checkpoint:
+                self._add("decide", replica, None, number, digest)
+        self._now += 1
+        self._replies.see_sent(self._now, reply, chain, checkpoint)
 
     def _see_stored(self, replica: int, record: Record) -> None:
         """A replica that crashes between a record and its message goes on as if it had sent that."""
@@ -163,6 +182,8 @@ class History:
                 self._add("prepare", replica, view, number, digest)
             case DecidedRecord(number, digest):
                 self._add("decide", replica, None, number, digest)
+            case CheckpointRecord(sequence_number=number):
+                self._checkpoints[replica] = max(number, self._checkpoints[replica])
             case ViewRecord(frame=frame) if (message := message_in(frame)).replica == replica:
                 self._see_sent(replica, message)
 
@@ -186,17 +207,20 @@ class Replay:
 
     def __init__(self, history: History, number: int, entries: list[Entry]) -> None:
         self._history, self._number = history, number
-        views, digests = {0}, set()
+        views, digests, results = {0}, set(), set()
         for entry in entries:
             if isinstance(entry, Report | Choice):
                 pairs = entry.claims(number)
                 views.add(entry.view)
+            elif isinstance(entry, Answer | Acceptance):
+                pairs = entry.claims()
+                results.add(entry.result)
             else:
                 pairs = [(entry[0].view or 0, entry[0].digest)]
             views.update(view for view, _ in pairs)
             digests.update(digest for _, digest in pairs)
         self._views = sorted(views)
-        self.run = Run(history.replicas, history.liars, {VIEW: self._views, DIGEST: sorted(digests)})
+        self.run = Run(history.replicas, history.liars, {VIEW: self._views, DIGEST: sorted(digests), RESULT: results})
 
     def follow(self, entry: Entry) -> None:
         match entry:
@@ -204,6 +228,8 @@ class Replay:
                 self.report(entry)
             case Choice():
                 self.choose(entry)
+            case Answer() | Acceptance():
+                entry.take(self.run)
             case (Action(kind, i, v, d), heard):
                 if v:
                     self.run.take(agreement.move_to_view, i, v)
@@ -278,9 +304,9 @@ def _senders(votes: Iterable[tuple[int, int]], view: int) -> set[int]:
     return {sender for voted_in, sender in votes if voted_in == view}
 
 
-def replay(recording: Recording) -> Counter[str]:
+def replay(transcript: Transcript) -> Counter[str]:
     """Return how often each step was taken. Raises Refused."""
-    history, taken = History(recording), Counter[str]()
+    history, taken = History(transcript), Counter[str]()
     for number, entries in history.by_number():
         one = Replay(history, number, entries)
         try:

@@ -9,19 +9,27 @@ from quorate.messages.reads import Read, ReadReply
 from quorate.messages.records import CheckpointRecord, PreparedRecord
 from specification import reads
 from specification.logic import NUMBER, READ
-from specification.recording import Asked, Completed, Received, Recording, Sent, Stored, Traced, Wrote
+from specification.recording import Asked, Completed, Received, Sent, Stored, Traced, Transcript, Wrote
 from specification.run import Refused, Run
+
+NOT_NEW = -1
+"""The outcome that the trace has for a request that was not run."""
 
 
 class Replay:
     """Takes a replica's steps of execution only when a read or a reply depends on them, as each is costly."""
 
-    def __init__(self, recording: Recording) -> None:
-        self._events, self._judge, liars = recording.events, recording.world.judge, recording.liars
-        traced = [one for one in self._events if isinstance(one, Traced) and one.replica not in liars]
-        executed = {one.details["sequence_number"] for one in traced if one.event == "executed"}
+    def __init__(self, transcript: Transcript) -> None:
+        self._events, liars, executions = transcript.events, transcript.liars, transcript.executions()
+        executed = {one["sequence_number"] for one in executions}
+        self._numbers = {
+            tuple(request): one["sequence_number"]
+            for one in executions
+            for *request, outcome in one["requests"]
+            if outcome != NOT_NEW
+        }
         asked = {(one.read.client, one.read.nonce) for one in self._events if isinstance(one, Asked)}
-        self.run = Run(recording.plan.replicas, liars, {NUMBER: range(max(executed, default=0) + 1), READ: asked})
+        self.run = Run(transcript.replicas, liars, {NUMBER: range(max(executed, default=0) + 1), READ: asked})
         self._promised, self._committed = Counter[int](), Counter[int]()
         self._last_read: dict[str, Read] = {}
         self._answers: defaultdict[tuple[bytes, int], list[ReadReply]] = defaultdict(list)
@@ -72,7 +80,7 @@ class Replay:
         for place, (operation, result) in enumerate(zip(attempt.operations, results, strict=True)):
             if place not in attempt.ordered:
                 self._accept_read(self._last_read[attempt.client], operation, result)
-        if (n := self._judge.number_of(attempt)) and not self.run.has(reads.visible, n):
+        if (n := self._numbers.get((attempt.public_key, *attempt.request))) and not self.run.has(reads.visible, n):
             self._accept_reply(n)
 
     def _accept_reply(self, n: int) -> None:
@@ -100,10 +108,10 @@ class Replay:
         raise Refused(f'accept_read lacks "a quorum for one number": {operation!r} gave {result!r}')
 
 
-def replay(recording: Recording) -> Counter[str]:
+def replay(transcript: Transcript) -> Counter[str]:
     """Return how often each step was taken. Raises Refused."""
-    if not any(isinstance(event, Asked) for event in recording.events):
+    if not any(isinstance(event, Asked) for event in transcript.events):
         return Counter()
-    one = Replay(recording)
+    one = Replay(transcript)
     one.follow()
     return one.run.taken

@@ -9,7 +9,7 @@ from quorate.messages.records import CheckpointRecord, DecidedRecord
 from quorate.messages.skips import Stance, StuckRecord, covers, label
 from specification import stuck_calls
 from specification.logic import ROUND
-from specification.recording import Event, Kept, Ran, Received, Recording, Sent, Stored, message_in
+from specification.recording import Event, Kept, Ran, Received, Sent, Stored, Transcript, message_in
 from specification.run import Refused, Run
 
 FACTS = {Stance.STUCK: stuck_calls.stuck, Stance.DROP: stuck_calls.voted_drop, Stance.RUN: stuck_calls.voted_run}
@@ -18,13 +18,13 @@ FACTS = {Stance.STUCK: stuck_calls.stuck, Stance.DROP: stuck_calls.voted_drop, S
 class Replay:
     """Finds the steps for one operation. A vote counts only if the replica has heard it."""
 
-    def __init__(self, recording: Recording, events: list[Event], operation: tuple[int, bytes, int]) -> None:
+    def __init__(self, transcript: Transcript, events: list[Event], operation: tuple[int, bytes, int]) -> None:
         self._operation = operation
         kept = {one.record.round for one in events if isinstance(one, Kept) and one.record.operation == operation}
         said = {one.message.round for one in events if isinstance(one, Sent | Received) and self._is_ours(one.message)}
         self._first_round = min(*kept, 1)  # 0 before state format 6
         rounds = {self._round(k) for k in (*range(max(kept) + 1), *said)}
-        self.run = Run(recording.plan.replicas, recording.liars, {ROUND: sorted(rounds)})
+        self.run = Run(transcript.replicas, transcript.liars, {ROUND: sorted(rounds)})
         self._heard: defaultdict[int, set[int]] = defaultdict(set)
         self._have_checkpoint: set[int] = set()
 
@@ -80,15 +80,15 @@ class Replay:
         self.run.take(stuck_calls.answer_run, i, k)
 
 
-def replay(recording: Recording) -> Counter[str]:
+def replay(transcript: Transcript) -> Counter[str]:
     """Return how often each step was taken. Raises Refused."""
-    liars, taken = recording.liars, Counter[str]()
-    records = [one.record for one in recording.events if isinstance(one, Kept) and one.replica not in liars]
-    events = _without_replaced_runs([one for one in recording.events if records and _may_matter(one)])
+    liars, taken = transcript.liars, Counter[str]()
+    records = [one.record for one in transcript.events if isinstance(one, Kept) and one.replica not in liars]
+    events = _without_replaced_runs([one for one in transcript.events if records and _may_matter(one)])
     stored = (one.record for one in events if isinstance(one, Stored))
     decided = {(one.sequence_number, one.digest) for one in stored if isinstance(one, DecidedRecord)}
     for operation in sorted({record.operation for record in records if record[:2] in decided}):
-        one = Replay(recording, events, operation)
+        one = Replay(transcript, events, operation)
         try:
             for event in events:
                 one.follow(event)

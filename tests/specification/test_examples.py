@@ -7,7 +7,19 @@ import pytest
 from specification import agreement as a
 from specification import reads, stuck_calls
 from specification.conformance import SPECIFICATIONS
-from specification.logic import DIGEST, NUMBER, READ, ROUND, VIEW, Claim, ForAll, Specification, Step, f_replicas
+from specification.logic import (
+    DIGEST,
+    NUMBER,
+    READ,
+    RESULT,
+    ROUND,
+    VIEW,
+    Claim,
+    ForAll,
+    Specification,
+    Step,
+    f_replicas,
+)
 from specification.run import Refused, Run
 
 LIAR = 3
@@ -15,7 +27,7 @@ LIAR = 3
 
 def committed_at_replica_0() -> Run:
     """Replicas 0 and 1 prepare "d" in view 0 with the liar's help, and only replica 0 commits it."""
-    run = Run(4, [LIAR], {VIEW: range(3), DIGEST: ["d", "e"]})
+    run = Run(4, [LIAR], {VIEW: range(3), DIGEST: ["d", "e"], RESULT: ["x"]})
     run.hear(a.voted, LIAR, 0, "d")
     run.hear(a.prepared, LIAR, 0, "d")
     run.take(a.vote, 0, 0, "d")
@@ -23,7 +35,10 @@ def committed_at_replica_0() -> Run:
     for i in 0, 1:
         run.take(a.prepare, i, 0, "d")
         run.take(a.execute_tentatively, i, 0, "d")
+        run.take(a.reply_tentatively, i, "x", 0, "d")
     run.hear(a.relied, LIAR, 0, "d")
+    run.hear(a.replied, LIAR, "x", "d")
+    run.take(a.accept, "x", 0)
     run.take(a.commit, 0, 0, "d")
     for i in 0, 1, 2:
         run.take(a.move_to_view, i, 1)

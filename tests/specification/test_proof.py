@@ -22,6 +22,7 @@ class Weakened(NamedTuple):
     breaks: Claim
 
 
+ONE_VIEW = "a quorum of replies, final or of one view"
 WEAKENED = {
     "a second vote": Weakened(a.vote.without("no other vote"), a.one_vote_in_a_view),
     "a vote against the NEW-VIEW": Weakened(a.vote.without("the view allows it"), a.votes_are_allowed),
@@ -57,6 +58,23 @@ WEAKENED = {
     ),
     "tentative in a view that was left": Weakened(
         a.execute_tentatively.without("has not left the view"), a.overruled_views_were_left
+    ),
+    "a tentative reply does not say so": Weakened(a.reply.without("decided"), a.final_replies_are_decided),
+    "a tentative reply names any view": Weakened(
+        a.reply_tentatively.replacing("executed in that view", lambda i, x, v, d: exists(lambda w: a.relied(i, w, d))),
+        a.tentative_replies_name_their_view,
+    ),
+    "accepted with f final replies": Weakened(
+        a.accept_final.replacing("f + 1 final replies", lambda x: f_replicas(lambda j: a.has_replied(j, x))),
+        a.accepted_has_a_source,
+    ),
+    "accepted with f + 1 tentative replies": Weakened(
+        a.accept.replacing(ONE_VIEW, lambda x, v: f_plus_one(lambda j: a.has_replied_in(j, x, v))),
+        a.sources_have_grounds,
+    ),
+    "accepted with tentative replies of different views": Weakened(
+        a.accept.replacing(ONE_VIEW, lambda x, v: quorum(lambda j: exists(lambda w: a.has_replied_in(j, x, w)))),
+        a.sources_have_grounds,
     ),
     "P is forgotten": Weakened(a.report_empty_p.without("all that prepared is refuted"), a.empty_p_stays_true),
     "P has an old claim": Weakened(a.report_p.without("nothing prepared later"), a.p_stays_true),
