@@ -146,6 +146,10 @@ campaign: $(VENV)/.installed-for-development  ## Ten minutes of simulated worlds
 chaos: $(VENV)/.installed packages-for-chaos  ## Ten minutes of kills, pauses, cut links and damaged files for real processes; ARGS="--seconds 60 --seed 7".
 	nice -n 10 $(BIN)/quorate chaos --seconds 600 $(ARGS)
 
+.PHONY: soak
+soak: $(VENV)/.installed-for-development native  ## An hour at full load, in which memory, descriptors and disk must not grow; ARGS="redis --minutes 20".
+	$(BIN)/python -m tools.soak.run $(ARGS)
+
 fuzz: $(VENV)/.installed-for-development  ## Ten minutes of bytes that nobody meant, for all that reads some; ARGS="--seconds 60 replica" chooses.
 	@$(BIN)/python -c 'import atheris' 2>/dev/null || $(INSTALL_QUORATE) '.[fuzz]' || true
 	cd tests && ../$(BIN)/python -m fuzz.run $(ARGS)

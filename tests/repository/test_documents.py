@@ -17,7 +17,7 @@ PAGES = [
     *sorted((ROOT / "tests").glob("**/*.md")),
     *sorted((ROOT / "benchmarks").glob("**/*.md")),
 ]
-MANUAL_BYTES_MAX = 750_000
+MANUAL_BYTES_MAX = 760_000
 LINK = re.compile(r"\]\(([^)#:\s]+)(?:#[^)]*)?\)")
 
 

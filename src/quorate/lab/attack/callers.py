@@ -26,7 +26,8 @@ class Callers:
         self._tasks: list[asyncio.Task[None]] = []
 
     def run(self, calling: Iterable[Coroutine[Any, Any, None]]) -> None:
-        """Start the callers."""
+        """Start the callers, also after a `stop`."""
+        self.is_over = False
         self._tasks = [asyncio.create_task(one) for one in calling]
 
     async def all_served_since(self, moment: int, seconds: float, callers: Collection[Hashable]) -> bool:

@@ -56,8 +56,6 @@ _PATIENCE_SECONDS: Final = 600.0
 """How long a gateway waits for replicas. It may be started while all of them are down."""
 _IN_PYTHON: Final = ("env", "QUORATE_NATIVE=0")
 """Command prefix that disables the native extension without adding a process."""
-_LOG_LEVELS: Final = ("debug", "info", "info", "warning")
-"""Log levels, of which each replica start picks one at random. No result may depend on it."""
 _CRASH: Final = "compiled-parts-crashed"
 """The log event for a crash of the native extension. The replica continues without it, rather than exiting."""
 
@@ -81,6 +79,13 @@ class LocalMachines:
         The first *in_python* replicas run without the native extension. If there is a *relay*, it cuts links in place
         of network namespaces. If *classes* is given, its folder is the working directory of all processes.
         """
+        self.log_levels: Sequence[str] = ("debug", "info", "info", "warning")
+        """Each replica start picks one of these at random. No result may depend on it."""
+        self.gateway_command: Sequence[str] = (
+            gateway_name(cluster.configuration.service),
+            f"--timeout={_GATEWAY_SECONDS}",
+        )
+        """The subcommand of `quorate gateway`, with its own options."""
         self._cluster = cluster
         self._gateway_addresses = gateways
         self._logs = logs
@@ -111,6 +116,11 @@ class LocalMachines:
     def clients(self) -> Sequence[AsyncClient]:
         """The clients for callers that use the library. They stay valid after a restore."""
         return cast(Sequence[AsyncClient], self._clients)
+
+    def pids(self) -> dict[str, int]:
+        """The process ids of the running replicas and gateways, by name."""
+        children = (*self._replicas.values(), *self._gateways.values())
+        return {child.name: child.pid for child in children if child.is_running}
 
     async def start_all(self, members: Sequence[int] = ()) -> None:
         """Start the replicas in *members* (by default the initial ones) and the gateways, and connect the clients."""
@@ -144,7 +154,7 @@ class LocalMachines:
 
     async def start(self, replica: int) -> None:
         """Start a replica that is down."""
-        arguments = ["replica", str(self._folder(replica)), "--log-level", self._random.choice(_LOG_LEVELS)]
+        arguments = ["replica", str(self._folder(replica)), "--log-level", self._random.choice(self.log_levels)]
         inside = namespaces.inside(replica) if self._cutter is not None else ()
         without = _IN_PYTHON if replica < self._in_python else ()
         self._replicas[replica] = await self._start(name_of(replica), arguments, (*inside, *without))
@@ -228,14 +238,13 @@ class LocalMachines:
 
     async def _start_gateway(self, gateway: int) -> None:
         host, port = self._gateway_addresses[gateway]
-        service, folder = self._cluster.configuration.service, self._cluster.path / GATEWAYS[gateway]
-        arguments = ["gateway", gateway_name(service), str(folder), "--listen", str(Address(host, port))]
-        arguments += ["--timeout", str(_GATEWAY_SECONDS), "--wait", str(_PATIENCE_SECONDS)]
+        arguments = ["gateway", *self.gateway_command, str(self._cluster.path / GATEWAYS[gateway])]
+        arguments += ["--listen", str(Address(host, port)), "--wait", str(_PATIENCE_SECONDS)]
         self._gateways[gateway] = await self._start(GATEWAYS[gateway], arguments, ())
 
     async def _start(self, name: str, arguments: Sequence[str], inside: Sequence[str]) -> Child:
         with self._log(name) as log:
-            return await self._children.start(name, arguments, self._note_end, inside, log, cwd=self._cwd)
+            return await self._children.start(name, arguments, self._note_end, inside, log, log, self._cwd)
 
     @contextmanager
     def _log(self, name: str) -> Iterator[int]:
