@@ -11,8 +11,7 @@ from quorate.redis.engine.limits import LARGEST_REPLY
 
 OK = b"+OK\r\n"
 EMPTY_ARRAY = b"*0\r\n"
-BULK = b"$%d\r\n%b\r\n"
-BYTES_AROUND_A_BULK = 16
+_BYTES_AROUND_A_BULK = 16
 _SMALL = [b":%d\r\n" % number for number in range(1024)]
 ZERO, ONE = _SMALL[:2]
 
@@ -24,7 +23,7 @@ def integer(number: int) -> bytes:
 
 def bulk(value: bytes) -> bytes:
     """Encode a bulk string reply."""
-    return BULK % (len(value), value)
+    return b"$%d\r\n%b\r\n" % (len(value), value)
 
 
 class _Room:
@@ -50,21 +49,14 @@ def has_room(size: int) -> bool:
 
 def check_room(values: int, their_bytes: int = 0) -> None:
     """Raise CommandError if a reply of *values* bulk strings would be too large. Call it before building the reply."""
-    if not has_room(their_bytes + BYTES_AROUND_A_BULK * values):
+    if not has_room(their_bytes + _BYTES_AROUND_A_BULK * values):
         raise ReplyTooLarge
 
 
 def concatenated_bulks(values: Sequence[bytes]) -> bytes:
     """Encode bulk strings without an array header."""
     check_room(len(values), sum(map(len, values)))
-    return filled(BULK * len(values), values)
-
-
-def filled(template: bytes, values: Sequence[bytes]) -> bytes:
-    """Encode *values* into the `BULK`s of *template*. One large format is twice as fast as one for each value."""
-    parts: list[object] = [None] * (2 * len(values))
-    parts[::2], parts[1::2] = map(len, values), values
-    return template % tuple(parts)
+    return b"".join([b"$%d\r\n%b\r\n" % (len(value), value) for value in values])
 
 
 def bulks(values: Sequence[bytes]) -> bytes:

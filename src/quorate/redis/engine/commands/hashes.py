@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from itertools import chain
 
 from quorate import features
 from quorate.redis.engine.arguments import integer_argument, random_count_argument
@@ -78,7 +77,7 @@ def hgetall(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def _flat(pairs: Iterable[tuple[bytes, bytes]]) -> list[bytes]:
-    return list(chain.from_iterable(pairs))
+    return [part for pair in pairs for part in pair]
 
 
 def hkeys(call: Call, arguments: list[bytes]) -> bytes:

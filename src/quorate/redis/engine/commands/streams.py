@@ -3,31 +3,18 @@
 from __future__ import annotations
 
 import re
-from itertools import chain
 from typing import Final, NamedTuple
 
 from quorate import features
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, ONE_KEY, Call, Command, Handler, Kind
 from quorate.redis.engine.errors import NO_SUCH_KEY, SYNTAX, CommandError, wrong_arity
-from quorate.redis.engine.reply import (
-    BULK,
-    BYTES_AROUND_A_BULK,
-    OK,
-    array,
-    bulk,
-    bulks,
-    check_room,
-    filled,
-    has_room,
-    integer,
-)
+from quorate.redis.engine.reply import OK, array, bulk, bulks, check_room, integer
 from quorate.redis.engine.reply import ZERO as NONE
 from quorate.redis.engine.stream import LAST, ZERO, Identity, Stream, following, preceding, text_of
 
 _INVALID: Final = "ERR Invalid stream ID specified as stream command argument"
 _LONGEST_ID: Final = 127
-_BYTES_AROUND_AN_ENTRY: Final = 64
 _number: Final = re.compile(rb"[ \t\n\v\f\r]*\+?([0-9]+)\Z").match
 _NUMBER_MAX: Final = LAST[0]
 _TRIMMED_AT_ONCE: Final = 100
@@ -99,16 +86,7 @@ def entry_reply(stream: Stream, identity: Identity) -> bytes:
 
 def entries_reply(stream: Stream, ids: list[Identity]) -> bytes:
     """Encode stream entries as an array."""
-    entries = list(map(stream.entries.__getitem__, ids))
-    counts = list(map(len, entries))
-    around = _BYTES_AROUND_AN_ENTRY * len(ids) + BYTES_AROUND_A_BULK * sum(counts)
-    if not has_room(around) or not has_room(around + sum(map(len, chain.from_iterable(entries)))):
-        return array(entry_reply(stream, identity) for identity in ids)  # stops exactly at the limit
-    values: list[bytes] = []
-    for identity, fields in zip(ids, entries, strict=True):
-        values += text_of(identity), *fields
-    forms = {count: b"*2\r\n%b*%d\r\n%b" % (BULK, count, BULK * count) for count in set(counts)}
-    return filled(b"".join([b"*%d\r\n" % len(ids), *map(forms.__getitem__, counts)]), values)
+    return array(entry_reply(stream, identity) for identity in ids)
 
 
 class _Trimming(NamedTuple):
