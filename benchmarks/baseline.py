@@ -29,9 +29,15 @@ def turns_of(turn: Turn, options: Options) -> dict[str, Callable[[], Sample]]:
     return {THIS: partial(turn, options), **baseline}
 
 
-def _in_checkout(checkout: str, turn: Turn, options: Options) -> Sample:
+def python_of(checkout: str) -> Path:
+    """The interpreter of a checkout's virtual environment."""
     if not (python := Path(checkout, ".venv/bin/python")).exists():
         raise MissingPeer(f"{python} does not exist; make it with `make -C {checkout} native`")
+    return python
+
+
+def _in_checkout(checkout: str, turn: Turn, options: Options) -> Sample:
+    python = python_of(checkout)
     command = [str(python), "-m", __name__, f"{turn.__module__}:{turn.__name__}", msgspec.json.encode(options).decode()]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     if done.returncode:

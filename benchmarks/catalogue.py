@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from benchmarks.parts import (
     application,
     attacks,
+    bulk_redis,
     calls,
     catching_up,
     fairness,
@@ -72,7 +73,12 @@ PARTS: Final = {
             "64 writes in flight, with one change from the defaults; the costs of history.",
             [settings.variants, history.history],
         ),
-        Part("Gateway", "Redis clients, beside one redis-server.", [gateway.beside_redis, gateway.large_value]),
+        Part(
+            "Gateway",
+            "Redis clients, beside one redis-server.",
+            [gateway.beside_redis, gateway.large_value],
+            [bulk_redis.import_file, bulk_redis.replies],
+        ),
         Part(
             "Light clients",
             "Many clients that each make few calls.",
