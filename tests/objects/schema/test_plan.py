@@ -1,8 +1,11 @@
 """What `quorate upgrade` says about a new version."""
 
+from unittest.mock import patch
+
 import pytest
 
 from quorate.objects.engine.json_calls import encode_call
+from quorate.objects.schema import class_attributes
 from quorate.objects.values import codec
 from quorate.objects.values.scopes import Scope
 from quorate.objects.wire.calls import decode_answer
@@ -294,3 +297,17 @@ def test_a_new_field_has_the_default_inside_pydantics_field(bank_of):
     )
     bank.switch(body, with_fields("name: str; count: int = pydantic.Field(1, gt=0)"))
     assert bank["a"].get() == 1
+
+
+def test_the_source_is_not_searched_again_for_each_class(bank_of):
+    def searches(classes):
+        others = "".join(f"@quorate.replicated\nclass Other{number}:\n    n: int = 0\n" for number in range(classes))
+        head = HEAD.replace("@quorate.replicated", others + "@quorate.replicated", 1)
+        bank.switch("n: int = 0", head)
+        with patch.object(class_attributes, "outlines_of", wraps=class_attributes.outlines_of) as outlines:
+            assert bank.plan("n: int = 0\nm: int = 0", head).changes == ["Account.m: field added (int)"]
+        return outlines.call_count
+
+    bank = bank_of("n: int = 0")
+
+    assert searches(1) == searches(10)

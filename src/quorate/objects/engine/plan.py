@@ -65,7 +65,8 @@ def plan_upgrade(
     in_force = [name for name, one in before.classes.items() if one.declared and one.declared.version == before.version]
     changes = [f"{name}: class removed" for name in in_force if name not in own]
     warnings, losses, unreadable = unsupported_annotations(infos), misplaced(list(own.values())), list[str]()
-    unannotated = unannotated_attributes(sources)
+    new_sources = next((info.sources for info in own.values()), {})  # the classes of a version share them
+    unannotated, removed = unannotated_attributes(sources), removed_attributes(sources, new_sources)
     if before.version not in (None, version) and not sources:
         losses.append(_NO_SOURCES.format(version=before.version))
     for name, info in own.items():
@@ -77,7 +78,7 @@ def plan_upgrade(
             losses += likely_mistakes(history, info)
             attributes = unannotated.get(info.name, [])
             losses += (*comparison.losses(attributes), *comparison.new_sets(attributes), *comparison.repetitions())
-            losses += comparison.lost_attributes(removed_attributes(sources, info.sources), attributes)
+            losses += comparison.lost_attributes(removed, attributes)
             unreadable += comparison.unreadable()
             if history.declared is not None and after.classes[name].level <= history.level:
                 losses += hidden_by_properties(name, history.declared.fields, info)
@@ -88,7 +89,7 @@ def plan_upgrade(
     changes += _new_rules(before, after, own.values())
     if version == before.version and before.version_format < features.VERSION_FORMAT <= state_format:
         warnings.append(_OLD_RULES.format(version=version, state_format=state_format))
-    found = mistakes_in(next(iter(own.values())).sources) if own and version != before.version else []
+    found = mistakes_in(new_sources) if own and version != before.version else []
     known = {(one.place, one.reason) for one in mistakes_in(sources)} if found else set()
     warnings += [*losses, *unsorted_sets(infos), *(one.located() for one in found)]
     mistakes = [one.located() for one in found if (one.place, one.reason) not in known]
