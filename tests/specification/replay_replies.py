@@ -168,4 +168,5 @@ def _readings(reply: Reply) -> list[object]:
 
 
 def _is_checked(reply: Reply) -> bool:
-    return reply.session != 0 and reply.outcome != Outcome.DENIED
+    """Only a lying client sends timestamp 0, which a new session's row takes for a repetition."""
+    return reply.session != 0 and reply.timestamp != 0 and reply.outcome != Outcome.DENIED

@@ -274,6 +274,12 @@ def a_liar_sends_other_results_than_the_digests_say(scene: Scene) -> None:
         scene.tell_client(replace(lie, replica=replica, results=reply_digest(Outcome.EXECUTED, (b"5" * 1000,))))
 
 
+@scene({})
+def a_lying_client_repeats_a_request_that_it_never_made(scene: Scene) -> None:
+    scene.submit(scene.request((b"add 5",), scene.session, 0))
+    assert scene.replies[-1][1].session == scene.session
+
+
 # Reads
 
 
