@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from quorate.admin import founding
 from quorate.admin.backups import warn_of_libraries
-from quorate.admin.state_format import accept_lost_checks
+from quorate.admin.state_format import accept_format
 from quorate.admin.ui import UI
 from quorate.auth.chain import follow
 from quorate.backup.certificate import fingerprint
@@ -171,7 +171,7 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
         try:
             with ui.progress("restoring", 1) as report, first_checkpoint(backup, anchor, new, folder, report) as first:
                 refuse_other_state(first, beginning, str(backup))
-                accept_lost_checks(first.lost_checks, ui)
+                accept_format(first.lost_checks, ui)
                 _review_clients(first, folder, ui)
                 restore_own(replica, first)
             founding.certify_self(folder, key_pair, new, replica.member.name)

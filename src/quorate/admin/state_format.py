@@ -18,12 +18,15 @@ from quorate.monitor.disks import nearly_full_disks, nearly_full_memory, would_r
 from quorate.monitor.survey import ask_all
 
 
-def accept_lost_checks(lost: Sequence[str], ui: UI) -> None:
-    """Raise unless a newer state format takes no check from a stored record, or the user accepts that."""
-    for line in lost:
+def accept_format(harms: Sequence[str], ui: UI) -> None:
+    """Raise unless a newer state format does no harm, or the user accepts it.
+
+    There is one question, after all *harms*: the refusal of an earlier one would recommend a `--yes` for unseen ones.
+    """
+    for line in harms:
         ui.warn(line)
-    if lost:
-        ui.confirm(f"Go on to state format {STATE_FORMAT} without these checks?")
+    if harms:
+        ui.confirm(f"Go on to state format {STATE_FORMAT} nonetheless?")
 
 
 async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | None:
@@ -40,12 +43,8 @@ async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | Non
         lacking += ["if one is lost for good, `quorate backup` and a `restore` into a new folder raise the format"]
     if lacking:
         raise RequestFailed(f"nothing was changed: {'; '.join(lacking)}")
-    if report.state_format == features.DECLARED_CHECKS:
-        accept_lost_checks(await checks_lost_by_format(client, timeout), ui)
-    if shut_out := standing.shut_out_by_upgrade:
-        for line in shut_out:
-            ui.warn(line)
-        ui.confirm("Shut them out?")
+    lost = await checks_lost_by_format(client, timeout) if report.state_format == features.DECLARED_CHECKS else []
+    accept_format([*lost, *standing.shut_out_by_upgrade], ui)
     try:
         async with asyncio.timeout(timeout):
             return await client.access.raise_state_format(STATE_FORMAT)

@@ -19,6 +19,7 @@ from quorate import connect_sync
 from quorate.errors import ConfigurationError
 from quorate.lab.sim.disk import leaves_of
 from quorate.local.addresses import free_ports
+from quorate.net import handshake
 from quorate.objects.code.versions import stage
 from quorate.services.loading import checks_lost_in_format_7, load_service
 from support.members import done
@@ -112,6 +113,18 @@ def test_the_folders_open_and_the_upgrade_names_each_lost_check(start_cluster, t
         hotel.change("a", "last", 0)
         with pytest.raises(pydantic.ValidationError, match="greater than 0"):
             hotel.change("a", "guests", 0)
+
+
+@pytest.mark.long
+@pytest.mark.processes
+def test_the_upgrade_names_all_that_its_yes_would_accept(start_cluster, tmp_path, monkeypatch):
+    move_to_free_ports(tmp_path / "hotel")
+    start_cluster(directory=tmp_path / "hotel", with_redis=False).wait_until_up()
+    monkeypatch.setattr(handshake, "_MAY_ENCRYPT", bytes(8))  # this process offers no encryption, like release 0.6
+    with connect_sync("hotel/client", wait_seconds=60) as cluster:
+        cluster.open(__import__("hotel").Hotel, "a", timeout=60).summary()
+        refusal = done("upgrade", "hotel", "--timeout", "60", code=1)
+    assert all(line in refusal for line in (*LINES, "would be shut out", "--yes"))
 
 
 @pytest.mark.processes
