@@ -22,7 +22,7 @@ from quorate.host.service_import import search_current_folder
 from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all_uncached
 from quorate.objects.code.archive import Archive, file_name, version_of
-from quorate.objects.code.sources import files_of, path_below_root, split, whole_source
+from quorate.objects.code.sources import files_in, files_of, whole_source
 from quorate.objects.code.versions import stage
 from quorate.objects.declaration.builtin_methods import SWITCH, VERSION
 from quorate.objects.declaration.classes import ClassInfo
@@ -103,11 +103,6 @@ async def difference(client: AsyncClient) -> list[str]:
     return lines
 
 
-def _files_of(module: Path, source: bytes) -> dict[str, bytes]:
-    own, others = split(source)
-    return others | {path_below_root(module): own}
-
-
 async def _files_in_force(client: AsyncClient, version: str | None) -> dict[str, bytes]:
     """Return the files of the active version, from this machine's archive or else from the replicas, or none."""
     if not version:
@@ -116,13 +111,13 @@ async def _files_in_force(client: AsyncClient, version: str | None) -> dict[str,
     if (source := Archive(path).find(version)) is None:
         fetched = await Fetcher(client, secrets.randbits(63)).sources(version)
         source = next((one for one in fetched if version_of(one) == version), None)
-    return {} if source is None else _files_of(path, source)
+    return {} if source is None else files_in(path, source)
 
 
 def _lines_by_file(module: Path, source: bytes) -> dict[str, list[str]]:
     return {
         name: [one.decode(errors="backslashreplace").expandtabs() for one in text.splitlines()]
-        for name, text in _files_of(module, source).items()
+        for name, text in files_in(module, source).items()
     }
 
 

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from importlib import invalidate_caches
 from pathlib import Path as FilePath
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -33,10 +33,12 @@ from quorate.objects.code.archive import (
     with_completions,
     write_sources,
 )
-from quorate.objects.code.sources import is_whole, root_of, split, whole_source
+from quorate.objects.code.sources import files_in, is_whole, root_of, split, whole_source
 from quorate.objects.declaration.builtin_methods import SWITCH
 from quorate.objects.engine import declarations
 from quorate.objects.engine.active_version import VERSION_KEY
+from quorate.objects.engine.inspection import READ_CATALOGUE
+from quorate.objects.engine.plan import Plan, plan_upgrade
 from quorate.objects.engine.service import ObjectsService
 from quorate.objects.schema.migrations import CATALOGUE, read_catalogue
 from quorate.objects.wire.calls import Call, Raised, decode_answer, encode_plain
@@ -193,16 +195,38 @@ def needed_sources(service: ObjectsService) -> list[bytes]:
 
 
 def upgrade(service: ObjectsService, name: str, context: Context) -> None:
-    """Upgrade to the class files on disk, as a running cluster would. Raises ConfigurationError if refused."""
+    """Upgrade to the class files on disk, as `quorate upgrade` would without a yes. Raises ConfigurationError."""
     if (version := present_version(name)) is None:
         return
-    operation = encode_plain([Call("", "", SWITCH, msgspec.Raw(encode_plain([version])))])
-    try:
+
+    def call(method: str, *arguments: str) -> Sequence[Any]:
+        operation = encode_plain([Call("", "", method, msgspec.Raw(encode_plain(arguments)))])
         answer = decode_answer(service.execute(operation, context))
+        if isinstance(answer, Raised):
+            reasons = ", ".join(map(str, answer.arguments))
+            raise ConfigurationError(f"nothing was changed, as {name} is refused: {reasons}")
+        return list(answer.values)
+
+    try:
+        if service.versions is not None and version != service.version_in_force:
+            before, archive = read_catalogue(call(READ_CATALOGUE.name)[0]), service.versions.archive
+            source = archive.find(before.version) if before.version else None
+            files = {} if source is None else files_in(archive.module, source)
+            infos = service.versions.class_infos(version)
+            _refuse_harm(name, plan_upgrade(before, files, infos, version, context.state_format))
+        call(SWITCH, version)
     except NotReady as error:
         raise ConfigurationError(f"nothing was changed: {error}") from error
-    if isinstance(answer, Raised):
-        raise ConfigurationError(f"nothing was changed, as {name} is refused: {', '.join(map(str, answer.arguments))}")
+
+
+def _refuse_harm(name: str, plan: Plan) -> None:
+    if refused := [*plan.unreadable, *plan.mistakes]:
+        raise ConfigurationError(f"nothing was changed, as {name} is refused: {'; '.join(refused)}")
+    if plan.may_lose_values:
+        raise ConfigurationError(
+            f"nothing was changed, as {name} may lose or misread stored values: {'; '.join(plan.warnings)}. Correct "
+            "only the methods now, and make this change afterwards, with `quorate upgrade`"
+        )
 
 
 def lost_checks(service: ObjectsService, name: str) -> list[str]:

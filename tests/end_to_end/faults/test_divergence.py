@@ -123,6 +123,10 @@ def test_a_call_and_a_timer_are_named_and_the_chosen_state_is_kept(start_cluster
 
     source.write_text(CLASSES.replace("_spin", "_renamed"))
     assert "_spin" in repair(shop, "--from", "2", code=2)
+    source.write_text(CLASSES.replace("sold", "tickets"))
+    assert "may lose or misread" in repair(shop, "--from", "2", code=2)
+    source.write_text(CLASSES.replace('make_msgid(domain="example.org")', "input()"))
+    assert "input" in repair(shop, "--from", "2", code=2)
     assert not list(shop.glob("before-repair-*"))
     source.write_text(CLASSES.replace('make_msgid(domain="example.org")', '"corrected"'))
     outcome = json.loads(repair(shop, "--from", "2", "--json"))

@@ -59,7 +59,12 @@ def whole_source(module: Path, own: bytes | None = None, read: Callable[[Path], 
 
 def files_of(module: Path) -> dict[str, bytes]:
     """Read *module* and the user modules that it imports, keyed by path below the import root. Raises OSError."""
-    own, others = split(whole_source(module))
+    return files_in(module, whole_source(module))
+
+
+def files_in(module: Path, source: bytes) -> dict[str, bytes]:
+    """Like `files_of`, for the version of *module* with this *source*."""
+    own, others = split(source)
     return {path_below_root(module): own, **others}
 
 
