@@ -122,7 +122,15 @@ class Crate(Box[PositiveInt]):
     pass
 
 
-@pytest.mark.parametrize(("hint", "place"), [(Crate, "Crate.value"), (list[Quoted], "Shelf.record")])
+@dataclass
+class Delivery:
+    value: "PositiveInt"
+    day: "date | None" = None  # noqa: F821
+
+
+@pytest.mark.parametrize(
+    ("hint", "place"), [(Crate, "Crate.value"), (list[Quoted], "Shelf.record"), (Delivery, "Delivery.value")]
+)
 def test_a_limit_that_replicas_would_not_see_is_refused_by_name(hint, place):
     with pytest.raises(ConfigurationError, match=f"{place} cannot be enforced"):
         shelf_for(hint)

@@ -37,7 +37,7 @@ from quorate.objects.values.codec import ATOMS
 from quorate.objects.values.forms import FORMS
 from quorate.objects.values.hints import Scalar, classes_of, type_of
 from quorate.objects.values.instances import layout_of
-from quorate.objects.values.records import input_names, is_model, resolved
+from quorate.objects.values.records import annotations_of, field_annotations, input_names, is_model, resolved
 from quorate.objects.values.scopes import Scope
 from quorate.objects.values.texts import is_text_class, parser_of
 
@@ -70,11 +70,23 @@ def _unenforceable(info: ClassInfo) -> Iterator[str]:
                 )
     found = [(info.cls, Validator(hint, title)) for title, hint in places.items()]
     for cls in {cls for hint in places.values() for cls in records_within(hint, skips=False)}:
+        yield from _unresolved_limits(cls)
         config, hints = settings_for_limits(cls), field_hints(cls).items()
         found += ((cls, Validator(hint, f"{cls.__name__}.{name}", config=config)) for name, hint in hints)
     for owner, one in found:
         if problem := _unseen_check(owner, one.hint) or (declares_check(one.hint) and one.problem):
             yield f"the annotation of {one.title} cannot be enforced, as {problem}"
+
+
+def _unresolved_limits(cls: type) -> Iterator[str]:
+    """Name the limits that a record loses, since one unresolved annotation makes all its fields `Any`."""
+    for base in () if field_annotations(cls) else cls.__mro__:
+        for name, hint in annotations_of(base).items():
+            if limits_values(resolved(hint, base.__module__)):
+                yield (
+                    f"the annotation of {cls.__name__}.{name} cannot be enforced, as another of its class cannot be "
+                    "resolved: import what they name at module level, and not under `TYPE_CHECKING`"
+                )
 
 
 def _unseen_check(owner: type, hint: Any) -> str:
