@@ -10,7 +10,7 @@ import ast
 import inspect
 import re
 import sys
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial, partialmethod
 from typing import Any, Final
@@ -82,20 +82,25 @@ def misplaced(infos: Sequence[ClassInfo]) -> list[str]:
     bases = {base for cls in replicated for base in cls.__mro__}
     titles = {
         function.__qualname__
-        for info in infos
-        for name, function in _functions_beside(info, bases)
+        for info, name, function in _functions_beside(infos, bases)
         if hasattr(function, LABEL) or (name.startswith("upgrade") and _takes_only_old(function))
         if not _is_used(name, info)
     }
     return [_NEAR_MISS.format(title=title) for title in sorted(titles)]
 
 
-def _functions_beside(info: ClassInfo, bases: Collection[type]) -> Iterator[tuple[str, Callable[..., Any]]]:
-    classes = [cls for cls in info.classes if cls not in bases and cls.__module__ in info.modules]
-    for names in (info.names, *map(vars, classes)):
+def _functions_beside(
+    infos: Sequence[ClassInfo], bases: Collection[type]
+) -> Iterator[tuple[ClassInfo, str, Callable[..., Any]]]:
+    # Each class of a module has all of its names, so each namespace is read only once.
+    namespaces: dict[object, tuple[ClassInfo, Mapping[str, Any]]] = {}
+    for info in infos:
+        own = (cls for cls in info.classes if cls not in bases and cls.__module__ in info.modules)
+        namespaces |= {info.cls.__module__: (info, info.names)} | {cls: (info, vars(cls)) for cls in own}
+    for info, names in namespaces.values():
         for name, member in names.items():
             if inspect.isfunction(function := _without_binding(member)) and function.__module__ in info.modules:
-                yield name, function
+                yield info, name, function
 
 
 def _without_binding(member: Any) -> Any:
