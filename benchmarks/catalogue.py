@@ -87,7 +87,7 @@ PARTS: Final = {
         Part(
             "Files",
             "A FUSE mount, and trees of small files.",
-            [files.mounted, small_files.put, small_files.git_status],
+            [files.mounted, small_files.put, small_files.fsspec_reads, small_files.git_status],
             [many_files.many_files],
         ),
         Part("Heavy clients", "A light writer beside a heavy client.", [fairness.with_redis, fairness.with_classes]),

@@ -451,6 +451,9 @@ def test_a_reader_never_mixes_two_files_and_a_failed_writer_leaves_the_old_one(f
         raise KeyError
     assert (names(fs), fs.cat_file("file")) == (["file"], b"old")
     with fs.open("file") as reader:
+        fs.pipe_file("file", noise(MIB))
+        assert reader.read() == b"old"
+    with fs.open("file") as reader:
         fs.pipe_file("file", b"new")
         with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
             reader.read()

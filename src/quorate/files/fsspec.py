@@ -25,6 +25,7 @@ from quorate.files.paths.local import Local, Stat, names_descriptor
 from quorate.files.paths.remote import Remote, Volume
 from quorate.files.paths.streams import is_draft_name
 from quorate.files.protocol.operations import DEFAULT_VOLUME, FOUND, NOW, SetAttributes
+from quorate.files.protocol.results import Attributes
 from quorate.host import system
 
 try:
@@ -299,10 +300,8 @@ class QuorateFileSystem(LiteralNames):
 
     def _open(self, path: str, mode: str = "rb", **options: Any) -> AbstractBufferedFile:
         if mode == "rb":
-            place = self._locate(path)
-            place.regular  # noqa: B018 (it raises what `open` would)
-            place.need_rights(os.R_OK)
-            return Reader(self, place, _describe(place), options)
+            source = self._volume.open(self._path(path))
+            return Reader(self, source, _describe_file(source.path, source.file), options)
         if mode not in ("wb", "xb", "ab"):
             raise NotImplementedError(f"quorate:// has the modes r, w, x and a, not {mode!r}; a mount has all")
         if mode == "ab" and not options.get("autocommit", True):
@@ -318,9 +317,8 @@ class QuorateFileSystem(LiteralNames):
         tries = 0
         while True:
             try:
-                place = self._locate(path)
-                first, last, _ = slice(start, end).indices(place.regular.size)
-                return b"".join(place.blocks(first, last))
+                source = self._volume.open(self._path(path))
+                return source.read(*slice(start, end).indices(source.file.size)[:2])
             except OSError as error:
                 if error.errno != errno.ESTALE or (tries := tries + 1) == _TRIES:
                     raise
@@ -426,10 +424,13 @@ def _told(blocks: Iterator[bytes], callback: Any) -> Iterator[bytes]:
 
 
 def _describe(place: Remote) -> Info:
-    file = place.existing
+    return _describe_file(place.path, place.existing)
+
+
+def _describe_file(path: bytes, file: Attributes) -> Info:
     return {
-        "name": _text(place.path),
-        "size": 0 if place.is_directory else file.size,
+        "name": _text(path),
+        "size": 0 if S_IFMT(file.mode) == S_IFDIR else file.size,
         "type": _TYPES.get(S_IFMT(file.mode), "other"),
         "islink": False,
         "mode": file.mode,

@@ -17,22 +17,24 @@ from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 from quorate.files.client import refusal
 from quorate.files.paths.connection import about, detached
 from quorate.files.paths.remote import Remote
-from quorate.files.paths.streams import Appender, Draft
+from quorate.files.paths.streams import Appender, Draft, Source
 
 _LINE_BYTES: Final = 4096
 _log: Final = logging.getLogger("quorate")
 
 
 class Reader(AbstractBufferedFile):  # type: ignore[misc]
-    """A file open for reading. If the file is replaced, reads raise ESTALE instead of mixing two versions."""
+    """A file open for reading. If it is replaced, reads return the old version or raise ESTALE, but never mix two."""
 
-    def __init__(self, fs: AbstractFileSystem, place: Remote, details: dict[str, Any], options: dict[str, Any]) -> None:
-        self._place = place
+    def __init__(
+        self, fs: AbstractFileSystem, source: Source, details: dict[str, Any], options: dict[str, Any]
+    ) -> None:
+        self._source = source
         self.details = details
         super().__init__(fs, details["name"], "rb", **options)
 
     def _fetch_range(self, start: int, end: int) -> bytes:
-        return b"".join(self._place.blocks(start, min(end, self.size)))
+        return self._source.read(start, end)
 
     def readline(self, size: int | None = -1) -> bytes:
         """Read one line. fsspec's default copies a whole block per line, and has no *size*."""

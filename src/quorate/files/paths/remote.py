@@ -29,6 +29,8 @@ _LINKS_MAX: Final = 40
 """Maximum number of symbolic links followed in one path, as in Linux."""
 _ENTRIES_A_CALL: Final = 512
 """Entries per listing call. Even with the longest names, replicas answer it without ordering."""
+_FIRST_BYTES: Final = 32 << 10
+"""Size of the files that are read whole when they are opened."""
 _LATEST: Final = 2**63 - 1
 
 
@@ -67,6 +69,22 @@ class Volume:
                     raise refusal(errno.ENOTDIR)
                 else:
                     return place
+
+    def open(self, path: bytes) -> streams.Source:
+        """Open a regular file for reading. Unless its path has a link, one call finds it and reads its start."""
+        names = _names_of(path)
+        with about(path):
+            if 0 < len(names) <= STEPS_MAX:
+                try:
+                    first = self.connection.run(op.Read(FOUND, 0, _FIRST_BYTES), _lookups(self.root, names))
+                except OSError as error:
+                    if error.errno not in (errno.ENOTDIR, errno.EINVAL):  # these may come from a link
+                        raise
+                else:
+                    return streams.Source(self.connection, path, first.file, first.data)
+        file = (place := self.locate(path)).regular
+        place.need_rights(os.R_OK)
+        return streams.Source(self.connection, path, file, b"")
 
     def locate_again(self, place: Remote) -> Remote:
         """Resolve an entry's path again, without following a final link. Raises ESTALE if it is another file now."""
@@ -111,7 +129,7 @@ class Volume:
         Return its last entry and the remaining names. Most paths take one call, or two if the last name is missing.
         """
         count = min(len(names), STEPS_MAX + 1)
-        steps = [op.Lookup(FOUND if index else directory, name) for index, name in enumerate(names[:count])]
+        steps = _lookups(directory, names[:count])
         try:
             found = self.connection.run(steps[-1], steps[:-1])
         except FileNotFoundError:
@@ -357,6 +375,10 @@ class Remote:
 
 def _names_of(path: bytes) -> list[bytes]:
     return [name for name in path.split(b"/") if name]
+
+
+def _lookups(directory: int, names: list[bytes]) -> list[op.Lookup]:
+    return [op.Lookup(FOUND if index else directory, name) for index, name in enumerate(names)]
 
 
 def _find(connection: Connection, directory: int, name: bytes) -> Attributes | None:

@@ -9,14 +9,14 @@ from collections.abc import Generator, Iterator
 from contextlib import closing, contextmanager, suppress
 from hashlib import sha256
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from quorate.client.client_thread import Job
 from quorate.errors import RequestFailed
 from quorate.files.client import R
-from quorate.files.paths.connection import Connection, result_of
+from quorate.files.paths.connection import Connection, about, result_of
 from quorate.files.protocol.limits import TRANSFER_BYTES_MAX, UNIT_BYTES
 from quorate.files.protocol.operations import (
     FOUND,
@@ -102,6 +102,22 @@ def tidy(connection: Connection, removal: Operation[Result]) -> None:
     """Try to remove a temporary file after a failure."""
     with suppress(RequestFailed):
         connection.start(removal).wait(TIDYING_SECONDS)
+
+
+class Source(NamedTuple):
+    """A file that is open for reading, with the bytes that came with its attributes."""
+
+    connection: Connection
+    path: bytes
+    file: Attributes
+    first: bytes
+
+    def read(self, start: int, end: int) -> bytes:
+        """Return a range. Raises ESTALE if that needs a call, and the file was removed or replaced."""
+        if (end := min(end, self.file.size)) <= len(self.first):
+            return self.first[start:end]
+        with about(self.path):
+            return b"".join(read(self.connection, self.file.inode, start, end))
 
 
 class Appender:
