@@ -48,7 +48,8 @@ Each command lists its own options, and then, after "Also", those that it has of
 
 _SETTINGS: Final = """# Settings
 
-They are in `cluster.toml` under `[settings]`. The table has the defaults of a new cluster. A missing line means the
+They are in `cluster.toml` under `[settings]`. The table has the defaults of a new cluster.
+Several founders get `multi_party`. A missing line means the
 default, except that `call_cpu_ms` is then 0, and `early_proposals` is `false`, as in a new cluster without `sync`.
 Names that end in `_ms` are
 milliseconds, those that end in `_bytes_max` bytes. [`quorate settings`](../operations/members.md#settings) changes all
