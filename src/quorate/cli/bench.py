@@ -120,7 +120,7 @@ def bench(
     """Measure the cluster in DIRECTORY: throughput, and the latency of each operation.
 
     One client process keeps --clients operations in flight; concurrent operations are batched into requests. DIRECTORY
-    is the cluster's folder or a client's. The benchmark's writes stay in the cluster.
+    is the cluster's folder or a client's. Its keys or files begin with `quorate-bench`, and stay in the cluster.
 
     \b
     Example:  quorate bench quorate-data --clients 1 --seconds 10

@@ -26,7 +26,8 @@ def load(only_reads: bool) -> Iterator[bytes]:
     if only_reads:
         return cycle([encode_call(Call(op.GetAttributes(ROOT)))])
     write = op.Write(FOUND, 0, b"x" * 4096)
-    return cycle([encode_call(Call(write, after=(op.Create(ROOT, b"bench-%d" % number),))) for number in range(100)])
+    creations = (op.Create(ROOT, b"quorate-bench-%d" % number) for number in range(100))
+    return cycle([encode_call(Call(write, after=(creation,))) for creation in creations])
 
 
 def sample_operation(random: Random) -> bytes:

@@ -63,7 +63,7 @@ def _commands_of(operation: Pipeline | Transaction) -> Iterator[list[bytes]]:
 def load(only_reads: bool) -> Iterator[bytes]:
     """Return an endless benchmark workload that cycles through `KEYS` keys with SET, or GET if *only_reads*."""
     verb, *value = [b"GET"] if only_reads else [b"SET", b"x" * VALUE_BYTES]
-    return itertools.cycle([redis_operation([verb, b"key:%06d" % number, *value]) for number in range(KEYS)])
+    return itertools.cycle([redis_operation([verb, b"quorate-bench:%04d" % number, *value]) for number in range(KEYS)])
 
 
 def count_keys(path: Path, leaf: bytes) -> int:
