@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from quorate.admin import founding
 from quorate.admin.backups import warn_of_libraries
-from quorate.admin.state_format import accept_format
 from quorate.admin.ui import UI
 from quorate.auth.chain import follow
 from quorate.backup.certificate import fingerprint
@@ -171,8 +170,7 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
         try:
             with ui.progress("restoring", 1) as report, first_checkpoint(backup, anchor, new, folder, report) as first:
                 refuse_other_state(first, beginning, str(backup))
-                accept_format(first.lost_checks, ui)
-                _review_clients(first, folder, ui)
+                _review(first, folder, ui)
                 restore_own(replica, first)
             founding.certify_self(folder, key_pair, new, replica.member.name)
             founding.install(folder, founding.with_present_addresses(new, present))
@@ -181,10 +179,11 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
     return replica, first
 
 
-def _review_clients(first: First, folder: Path, ui: UI) -> None:
-    """List the keys that the restore admits. The endorsed digest fixes them, so one member cannot shut any out."""
+def _review(first: First, folder: Path, ui: UI) -> None:
+    """Name the lost checks and the admitted keys. The endorsed digest fixes those, so no member can shut one out."""
     admitted = [row.grant for row in decode_rows(first.state.tables.access) if not row.revoked_at]
-    revoked = revocations_known_to(folder, ui.confirm)
+    revoked, doubts = revocations_known_to(folder)
     if names := ", ".join(one.name for one in admitted if one.public_key in revoked):
-        ui.confirm(f"Restore it, although the keys of {names} were revoked since, and must be revoked again?")
+        doubts.append(f"the keys of {names} were revoked since, and must be revoked again")
+    ui.accept([*first.lost_checks, *doubts])
     ui.tell(describe_admitted(admitted))

@@ -80,7 +80,8 @@ def start_new_history(cluster: ClusterFolder, ui: UI) -> ClusterFolder:
 
 def _without_revoked(cluster: ClusterFolder, ui: UI) -> ClusterFolder:
     """Remove the revoked clients from the initial access table, in every member's file."""
-    revoked = revocations_known_to(cluster.client(), ui.confirm)
+    revoked, doubts = revocations_known_to(cluster.client())
+    ui.accept(doubts)
     if load_client(cluster.client(), ui.passphrase)[0].public_key in revoked:
         raise ConfigurationError(f"{cluster.client()} was revoked, for good: make a new cluster in another folder")
     note_revocations(cluster.client(), revoked)

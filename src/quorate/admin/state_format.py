@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
 
 from quorate import features
 from quorate.admin.standing import ClusterStatus, in_time, standing_of
@@ -16,17 +15,6 @@ from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.diagnosis import who_lacks_format
 from quorate.monitor.disks import nearly_full_disks, nearly_full_memory, would_raise_alarm
 from quorate.monitor.survey import ask_all
-
-
-def accept_format(harms: Sequence[str], ui: UI) -> None:
-    """Raise unless a newer state format does no harm, or the user accepts it.
-
-    There is one question, after all *harms*: the refusal of an earlier one would recommend a `--yes` for unseen ones.
-    """
-    for line in harms:
-        ui.warn(line)
-    if harms:
-        ui.confirm(f"Go on to state format {STATE_FORMAT} nonetheless?")
 
 
 async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | None:
@@ -44,7 +32,7 @@ async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | Non
     if lacking:
         raise RequestFailed(f"nothing was changed: {'; '.join(lacking)}")
     lost = await checks_lost_by_format(client, timeout) if report.state_format == features.DECLARED_CHECKS else []
-    accept_format([*lost, *standing.shut_out_by_upgrade], ui)
+    ui.accept([*lost, *standing.shut_out_by_upgrade])
     try:
         async with asyncio.timeout(timeout):
             return await client.access.raise_state_format(STATE_FORMAT)

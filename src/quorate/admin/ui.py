@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
@@ -29,6 +29,16 @@ class UI:
         Return whether a prompt was shown, in which case the caller polls the cluster's status again.
         """
         return False
+
+    def accept(self, harms: Sequence[str]) -> None:
+        """Raise unless there are no *harms*, or the user accepts them all.
+
+        There is one question: the refusal of an earlier one would recommend a `--yes` for harms that nobody has seen.
+        """
+        for line in harms:
+            self.warn(line)
+        if harms:
+            self.confirm("Go on nonetheless?")
 
     def passphrase(self, path: Path) -> str:
         """The passphrase of an encrypted key file."""

@@ -165,10 +165,9 @@ class Restorer:
         self.on_batch: Callable[[int], None] = lambda number: None
         """Called with each batch's sequence number before it is executed."""
         self._lost_checks: list[str] = []
-        self.on_lost_checks: Callable[[list[str]], None] = lambda lost: None
-        """Called with the checks that stored records lose if the restore raises the state format. It may raise."""
-        self.confirm: Callable[[str], object] = lambda question: None
-        """Raises unless the user accepts the risk that the question names."""
+        self.accept: Callable[[Sequence[str]], None] = lambda harms: None
+        """Called with all that may be lost or wrong, before anything is written. It raises unless that is accepted."""
+        self._doubts: list[str] = []
         self._revoked_later: set[bytes] = set()
 
     def checks_lost_in(self, new: ClusterConfiguration) -> list[str]:
@@ -280,8 +279,10 @@ class Restorer:
     ) -> tuple[TablesSnapshot, str | None]:
         """The tables of the first checkpoint, and the name under which the client in *folder* was added, if it was."""
         client = load_client(folder, self._passphrase_of)[0].public_key
-        folders = {folder, self._anchor.folder or folder}
-        revoked = self._revoked_later.union(*(revocations_known_to(one, self.confirm) for one in folders))
+        known = [revocations_known_to(one) for one in dict.fromkeys((folder, self._anchor.folder or folder))]
+        self._doubts += (doubt for _, doubts in known for doubt in doubts)
+        self.accept([*self.checks_lost_in(configuration), *self._doubts])
+        revoked = self._revoked_later.union(*(keys for keys, _ in known))
         # Clients take the features of the file's format for granted, so the state must not be older.
         tables = replace(state.tables, state_format=max(state.tables.state_format, configuration.state_format))
         tables, administrator = let_in(shut_out(tables, revoked, number), client)
@@ -298,7 +299,6 @@ class Restorer:
         self, cluster: ClusterFolder, configuration: ClusterConfiguration, summary: Summary, state: State
     ) -> Restored:
         """Write each replica's initial storage, and verify it by loading it."""
-        self.on_lost_checks(self.checks_lost_in(configuration))
         interval = configuration.settings.checkpoint_interval
         number = max(1, -(-state.sequence_number // interval)) * interval
         tables, administrator = self._first_tables(state, configuration, cluster.client(), number)

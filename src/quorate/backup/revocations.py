@@ -5,7 +5,7 @@ A replica's folder knows them from its log. An administrator's folder has a list
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
@@ -34,10 +34,10 @@ REVOKED_FILE: Final = "revoked"
 """The file in an administrator's folder with one revoked public key in each line."""
 
 
-def revocations_known_to(folder: Path, confirm: Callable[[str], object]) -> set[bytes]:
+def revocations_known_to(folder: Path) -> tuple[set[bytes], list[str]]:
     """Return the revoked keys that a member's folder knows. A cluster's `client` also asks the replicas beside it.
 
-    *confirm* is asked if more than f of their logs cannot be read, as the others may lack a revocation.
+    Also return a warning if more than f of their logs cannot be read, as the others may lack a revocation.
     """
     paths = replica_folders(folder.parent) if folder.name == CLIENT_FOLDER else [folder]
     revoked, unreadable = _listed(folder), []
@@ -49,8 +49,8 @@ def revocations_known_to(folder: Path, confirm: Callable[[str], object]) -> set[
                 unreadable.append(str(path))
     members = sum(identify(path).is_present for path in paths)
     if unreadable and len(unreadable) > quorums_of(members).faults:
-        confirm(f"Go on, although revoked keys may be let in again, as no log can be read in {', '.join(unreadable)}?")
-    return revoked
+        return revoked, [f"revoked keys may be let in again, as no log can be read in {', '.join(unreadable)}"]
+    return revoked, []
 
 
 def revoked_in(tables: TablesSnapshot) -> Iterator[bytes]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from functools import partial
 from pathlib import Path
 from typing import Any, Final, Literal, NamedTuple
 
@@ -17,7 +16,6 @@ from quorate.admin import refounding
 from quorate.admin.backup_folder import Schedule, add_to_folder
 from quorate.admin.backups import Backups, warn_of_libraries
 from quorate.admin.newcomers import retiring_former
-from quorate.admin.state_format import accept_format
 from quorate.auth.files import is_empty
 from quorate.backup.certificate import fingerprint
 from quorate.backup.classes import refuse_lacking
@@ -400,7 +398,7 @@ def _restore_all(
             losses.confirm(f"Restore it, although {loss}?")
         tell = stack.enter_context(reading_bar("restoring", reader.size, not as_json))
         restorer = Restorer(reader, anchor, tell, ask_passphrase, choices)
-        restorer.on_lost_checks, restorer.confirm = partial(accept_format, ui=ui), ui.confirm
+        restorer.accept = ui.accept
         restorer.on_batch = lambda number: tell(reader.size, f"executing batch {number:,}")
         if exists:
             with retiring_former(directory):
@@ -447,7 +445,7 @@ def _restore_past(
         span = span_until(archive, position)
         warn_of_libraries(archive.header_of(span[-1]), ui)
         restorer = PastRestorer(archive, span, position.number - 1, ask_passphrase)
-        restorer.on_lost_checks, restorer.confirm = partial(accept_format, ui=ui), ui.confirm
+        restorer.accept = ui.accept
         if exists:
             with retiring_former(directory):
                 restored = restorer.into_cluster(directory, may_replace)

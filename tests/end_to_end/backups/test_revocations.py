@@ -45,8 +45,8 @@ def test_a_restore_keeps_what_the_logs_know(start):
     assert "last administrator" in done("client", "revoke", "shop", "client", code=1)
     cluster.end(signal.SIGTERM)
     Path("shop/client", REVOKED_FILE).unlink()  # as if another administrator had revoked them
-    known = revocations_known_to(Path("shop/client"), pytest.fail)
-    assert known == {load_client(name)[0].public_key for name in ("early", "late")}
+    known = revocations_known_to(Path("shop/client"))
+    assert known == ({load_client(name)[0].public_key for name in ("early", "late")}, [])
 
     assert admitted_by("old.backup", "new", "--keys", "shop") == ["client", "client-2"]
     assert "These keys may use it: client (" in done("restore", "old.backup", "shop", "--replace")
@@ -85,12 +85,10 @@ def test_logs_that_may_hide_a_revocation_need_a_yes(start, lose):
 
 def test_only_a_replica_that_has_run_may_hide_a_revocation(start):
     init()
-    assert revocations_known_to(Path("shop/client"), pytest.fail) == set()
+    assert revocations_known_to(Path("shop/client")) == (set(), [])
     start().end(signal.SIGTERM)
     Path("shop/replica-0/cluster.toml").write_text("damaged")
-    questions = []
-    revocations_known_to(Path("shop/client"), questions.append)
-    assert "no log can be read in shop/replica-0" in questions[0]
+    assert "no log can be read in shop/replica-0" in revocations_known_to(Path("shop/client"))[1][0]
     assert "--yes is for --renew" in done("init", "other", "--yes", code=2)
 
 

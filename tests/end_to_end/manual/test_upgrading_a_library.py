@@ -201,7 +201,7 @@ def test_a_replay_under_another_release_needs_a_yes_even_if_it_reaches_the_signe
         "history backups --grep wipe",
     ):
         refusal = run(f"{command} --keys c", codes=(1,))
-        assert said in refusal.splitlines()[-1]
+        assert f"as {said}" in refusal
         assert refusal.rstrip().endswith("--yes")
         done = run_quorate(*command.split(), "--keys", "c", "--yes", "--json", seconds=120)
         assert (done.returncode, json.loads(done.stdout)["other_libraries"]) == (0, said)

@@ -166,9 +166,9 @@ class PastRestorer(Restorer):
             gc.collect()  # two states need not fit in memory
         if self.other_libraries:
             ends = _ends_of(self._span[-1])
-            self.confirm(
-                f"Restore a moment that may have values that never existed, as {self.other_libraries}? "
-                f"The file's proven states are {ends}."
+            self._doubts.append(
+                f"this moment may have values that never existed, as {self.other_libraries}. "
+                f"The file's proven states are {ends}"
             )
         return super().filling(near)
 
