@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from pkgutil import resolve_name
@@ -13,11 +15,12 @@ from typing import Final
 import msgspec
 
 from benchmarks.measurement import MeasurementFailed, MissingPeer, Sample
-from benchmarks.processes import ROOT
+from benchmarks.processes import ROOT, temporary_processes
 from benchmarks.rounds import Options
 
 THIS: Final = "this checkout"
 BASELINE: Final = "baseline"
+_START_SECONDS: Final = 120.0
 
 Turn = Callable[[Options], Sample]
 """A function of a module that starts its own cluster."""
@@ -34,6 +37,19 @@ def python_of(checkout: str) -> Path:
     if not (python := Path(checkout, ".venv/bin/python")).exists():
         raise MissingPeer(f"{python} does not exist; make it with `make -C {checkout} native`")
     return python
+
+
+@contextmanager
+def started_by_up(python: str, *options: str) -> Iterator[tuple[Path, list[int]]]:
+    """Start a cluster with `quorate up`, which every release has. Yield its folder and the ids of its processes."""
+    with temporary_processes() as processes:
+        folder, events = processes.folder / "cluster", processes.log_of("up")
+        process = processes.start("up", [python, "-m", "quorate", "up", str(folder), "--json", *options])
+        try:
+            processes.wait_until(lambda: '"ready"' in events.read_text(), _START_SECONDS, "starting the cluster")
+            yield folder, sorted({int(pid) for pid in re.findall(r'"pid": ?([0-9]+)', events.read_text())})
+        finally:
+            processes.end(process)
 
 
 def _in_checkout(checkout: str, turn: Turn, options: Options) -> Sample:

@@ -21,8 +21,6 @@ from benchmarks.measurement import MeasurementFailed, Metric, Sample
 from benchmarks.rounds import Options, Rows, alternate
 from quorate.core.ports import Context
 from quorate.messages.access import STATE_FORMAT
-from quorate.objects.engine.json_calls import encode_call
-from quorate.objects.wire.calls import Returned, decode_answer
 from quorate.services.loading import load_service
 from quorate.testing import LocalCluster
 
@@ -91,7 +89,8 @@ class Replica(LocalCluster):
         return {Metric.CPU: 1e6 * self.seconds / count}
 
 
-def _pay(replica: Replica, first: int, cycles: int) -> None:
+def pay(replica: Replica, first: int, cycles: int) -> None:
+    """Submit payments from the number *first* on, and settle each hundred."""
     house = replica.open(clearing.ClearingHouse, "main")
     for number in range(first, first + cycles * _PAYMENTS_PER_CYCLE):
         payer, payee = (clearing.Party(bank=f"bank {one % 4}", account=one + 1) for one in (number, number + 1))
@@ -102,8 +101,8 @@ def _pay(replica: Replica, first: int, cycles: int) -> None:
 
 def payment(_: Options) -> Sample:
     """A payment, submitted and settled. The first cycle warms up."""
-    _pay(replica := Replica(), 0, 1)
-    sample = replica.cost_of(partial(_pay, replica, _PAYMENTS_PER_CYCLE, _CYCLES), _CYCLES * _PAYMENTS_PER_CYCLE)
+    pay(replica := Replica(), 0, 1)
+    sample = replica.cost_of(partial(pay, replica, _PAYMENTS_PER_CYCLE, _CYCLES), _CYCLES * _PAYMENTS_PER_CYCLE)
     if replica.open(clearing.ClearingHouse, "main").settled() != (1 + _CYCLES) * _PAYMENTS_PER_CYCLE * _AMOUNT:
         raise MeasurementFailed("not all payments were settled")
     return sample
@@ -128,7 +127,7 @@ def _unpickling(pickles: list[bytes]) -> Sample:
 
 def scans(options: Options) -> Rows:
     """A read that visits each record of a `Map`, beside unpickling each."""
-    _pay(replica := Replica(), 0, _SCANNED // _PAYMENTS_PER_CYCLE)
+    pay(replica := Replica(), 0, _SCANNED // _PAYMENTS_PER_CYCLE)
     house, invoices = replica.open(clearing.ClearingHouse, "main"), replica.open(clearing.Invoices, "main")
     invoices.fill(_SCANNED)
     cases: dict[str, tuple[Callable[[], object], list[Any]]] = {
@@ -142,19 +141,6 @@ def scans(options: Options) -> Rows:
         }
         found = alternate(turns, options.rounds)
         yield found.row(f"a scan of nested {title}, for each", "scan", Metric.CPU, ("scan", "pickle.loads"))
-
-
-def pages(options: Options) -> Rows:
-    """A read of 100 payments as JSON, which the HTTP gateway asks for, beside the same for a Python client."""
-    _pay(replica := Replica(), 0, 1)
-    turns = {}
-    for name, method in (("JSON", "page.json"), ("Python", "page")):
-        call = partial(replica.execute, encode_call("ClearingHouse", "main", method, {"first": 1}))
-        if not isinstance(decode_answer(call()), Returned):
-            raise MeasurementFailed(f"the page for {name} was refused")
-        turns[name] = partial(replica.cost_of, partial(_repeat, call), _REPEATS)
-    found = alternate(turns, options.rounds)
-    yield found.row("a page of 100 nested models over HTTP", "JSON", Metric.CPU, ("JSON", "Python"))
 
 
 def _repeat(run: Callable[[], object]) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import resource
 import sys
 import time
@@ -16,16 +15,15 @@ from typing import Final, NamedTuple
 
 from redis import Redis
 
-from benchmarks.baseline import BASELINE, THIS, python_of
+from benchmarks.baseline import BASELINE, THIS, python_of, started_by_up
 from benchmarks.machine import Snapshot
 from benchmarks.measurement import MeasurementFailed, Metric, Sample
-from benchmarks.processes import LOOPBACK, free_ports, output_of, temporary_processes
+from benchmarks.processes import LOOPBACK, free_ports, output_of
 from benchmarks.rounds import Options, Row, Rows, alternate
 from benchmarks.systems.redis_server import redis_server
 
 _KEYS, _PLACES, _ENTRIES = 50_000, 5000, 10_000
 _REPEATS: Final = 10
-_START_SECONDS: Final = 120.0
 
 
 class _Cluster(NamedTuple):
@@ -97,18 +95,12 @@ def _row(title: str, turns: dict[str, partial[Sample]], options: Options) -> Row
 
 @contextmanager
 def _up(python: str) -> Iterator[_Cluster]:
-    """Start a cluster with `quorate up`, which every release has."""
-    with temporary_processes() as processes:
-        folder, port, events = processes.folder / "cluster", free_ports(1), processes.log_of("up")
-        command = [python, "-m", "quorate", "up", str(folder), "--json", "--gateway", f"{LOOPBACK}:{port}"]
-        process = processes.start("up", command)
-        try:
-            processes.wait_until(lambda: '"ready"' in events.read_text(), _START_SECONDS, "starting the cluster")
-            pids = {int(pid) for pid in re.findall(r'"pid": ?([0-9]+)', events.read_text())}
-            with Redis(LOOPBACK, port, protocol=2, socket_timeout=60) as client:
-                yield _Cluster(folder, list(pids), client)
-        finally:
-            processes.end(process)
+    port = free_ports(1)
+    with (
+        started_by_up(python, "--gateway", f"{LOOPBACK}:{port}") as (folder, pids),
+        Redis(LOOPBACK, port, protocol=2, socket_timeout=60) as client,
+    ):
+        yield _Cluster(folder, pids, client)
 
 
 def _cost(cluster: _Cluster, action: Callable[[], object], times: int = 1) -> Sample:

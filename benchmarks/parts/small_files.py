@@ -11,9 +11,7 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-import fsspec
-
-from benchmarks.baseline import BASELINE, THIS, turns_of
+from benchmarks.baseline import BASELINE, THIS
 from benchmarks.machine import Snapshot
 from benchmarks.measurement import MeasurementFailed, Metric, Sample
 from benchmarks.processes import ROOT, output_of, python_module, temporary_processes
@@ -24,7 +22,6 @@ from benchmarks.systems.system import need_command
 _FOLDERS, _FILES_A_FOLDER, _FILE_BYTES = 40, 50, 4096
 _LOCAL: Final = "local disk"
 _STATUS_RUNS: Final = 3
-_READS: Final = 10
 
 
 def put(options: Options) -> Rows:
@@ -44,29 +41,6 @@ def put(options: Options) -> Rows:
         found = alternate({name: partial(turn, one) for name, one in _clients(options).items()}, options.slow_rounds)
     ratio = (THIS, BASELINE) if options.baseline else None
     yield found.row(f"`files put` of {files:,} files of 4 KiB, for each file", THIS, Metric.CPU, ratio)
-
-
-def fsspec_read(_: Options) -> Sample:
-    """The CPU time of four replicas and their client, for each small file that it opens and reads."""
-    with cluster_of("files") as cluster:
-        files = fsspec.filesystem("quorate", client=str(cluster.client))
-        contents = {f"tree/folder/{number}": os.urandom(_FILE_BYTES) for number in range(_FILES_A_FOLDER)}
-        files.pipe(contents)
-        before = Snapshot.take(pids := [os.getpid(), *cluster.pids.values()])
-        for path, expected in [*contents.items()] * _READS:
-            with files.open(path) as file:
-                if file.read() != expected:
-                    raise MeasurementFailed(f"{path} has other contents")
-        sample = Snapshot.take(pids).since(before, _READS * len(contents))
-        files.close()
-    return {Metric.CPU: sample[Metric.CPU] * len(pids)}
-
-
-def fsspec_reads(options: Options) -> Rows:
-    """Reads through fsspec, beside the baseline if there is one."""
-    found = alternate(turns_of(fsspec_read, options), options.slow_rounds)
-    ratio = (THIS, BASELINE) if options.baseline else None
-    yield found.row("reading a file of 4 KiB through fsspec, in all processes", THIS, Metric.CPU, ratio)
 
 
 def git_status(options: Options) -> Rows:
