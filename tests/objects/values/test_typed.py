@@ -19,6 +19,7 @@ import attrs
 import msgspec
 import pydantic
 import pytest
+import typing_extensions
 
 import quorate
 from quorate.objects.values import codec, converters, typed
@@ -88,6 +89,12 @@ class Entry(TypedDict):
     tags: list[str]
 
 
+class Backported(typing_extensions.TypedDict):
+    """Before Python 3.12, pydantic takes only this kind."""
+
+    price: Decimal
+
+
 @attrs.define
 class Defined:
     price: Decimal = Decimal(1)
@@ -152,6 +159,7 @@ SAMPLES = {
     Struct: [Struct(), Struct(Item()), Struct(1)],
     **OF_LIBRARIES,
     Pair: [Pair(1, Colour.RED), Pair(2, Colour.BLUE), Pair(1, None), (1, Colour.RED)],
+    Backported: [{"price": Decimal(1)}, {"price": Decimal(1), "other": 1}, {}],
     Entry: [{"price": Decimal(1), "tags": []}, {"tags": [], "price": Decimal(1)}, {"price": Decimal(1)}],
     Any: [None, 1, "a", 0.5, [1], {"a": None}, {"a": [{2: [], True: {}}]}, [[1]] * 2, [(1,)], {0.5: [Decimal(1)]}],
     CHOICE: ["b", 1, True, 1.0, "c", Colour.RED],
@@ -238,7 +246,7 @@ def test_a_typed_codec_agrees_with_the_general_one(seed):
         (dict[Literal["a"], Sequence[int]], {"a": [1]}),
         (dict[tuple[str, date], int], {("a", date(2030, 1, 2)): 1}),
         (list[Item | Point], [Point(1, None), Item()]),
-        *((cls, SAMPLES[cls][0]) for cls in (Slotted, Struct, Pair, Entry, Tree, *list(OF_LIBRARIES)[:2])),
+        *((cls, SAMPLES[cls][0]) for cls in (Slotted, Struct, Pair, Entry, Backported, Tree, *list(OF_LIBRARIES)[:2])),
         (tuple[Fraction | None, list[Fraction]], (None, [])),
     ],
 )

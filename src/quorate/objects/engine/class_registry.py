@@ -26,7 +26,7 @@ from quorate.objects.validation.clocks import agree_on_time
 from quorate.objects.values import codec
 from quorate.objects.values.annotations import field_hints, hints_within, is_pydantic_class
 from quorate.objects.values.instances import layout_of
-from quorate.objects.values.records import field_aliases
+from quorate.objects.values.records import field_aliases, is_typed_dict
 from quorate.objects.values.renamed_fields import LostFields
 from quorate.objects.values.scopes import MarkingScope, Renamed, Scope
 from quorate.objects.values.validation_errors import is_opaque
@@ -236,7 +236,7 @@ class ClassRegistry:
         for one in (one for history in histories for each in history.annotations.values() for one in each):
             for title, fields in one.schema.records.items():
                 module, _, name = title.rpartition(":")
-                if (layout := self.scope.find(name, module)) is not None:
+                if (layout := self.scope.find(name, module)) is not None and not is_typed_dict(layout.cls):
                     former.append((layout, fields))
         return LostFields(former)
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import is_dataclass
 from enum import Enum, auto
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 from importlib import import_module
 from types import GenericAlias, UnionType
 from typing import (
@@ -122,10 +122,7 @@ class Validator:
 
     def takes_instances_of(self, cls: type) -> bool:
         """Whether this validator cannot make a record of this class from its fields."""
-        if is_pydantic_class(cls) or is_typed_dict(cls) or has_own_settings(cls):
-            return False
-        inside = (get_origin(one) or one for one in hints_within(cls, is_deep=True))
-        return any(isinstance(one, type) and is_typed_dict(one) for one in inside)  # see `_typed_dict`
+        return _is_plain_with_typed_dict(cls)
 
     def _rewritten(self, hint: Any, given: Mapping[Any, Any], outer: tuple[Any, ...]) -> Any:
         """*given* has the rewritten type arguments, and *outer* the annotations around this one."""
@@ -281,6 +278,14 @@ def _has_records(hint: Any) -> bool:
 
 def _name_of(check: Any) -> str:
     return (check if isinstance(check, type) else type(check)).__name__
+
+
+@cache
+def _is_plain_with_typed_dict(cls: type) -> bool:
+    if is_pydantic_class(cls) or is_typed_dict(cls) or has_own_settings(cls):
+        return False
+    inside = (get_origin(one) or one for one in hints_within(cls, is_deep=True))
+    return any(isinstance(one, type) and is_typed_dict(one) for one in inside)  # see `_typed_dict`
 
 
 def has_own_settings(cls: type) -> bool:

@@ -13,7 +13,7 @@ from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum, Flag
 from types import NoneType
-from typing import Any, Final, TypedDict, cast, get_args, is_typeddict
+from typing import Any, Final, TypedDict, cast, get_args
 from uuid import UUID
 
 import msgspec
@@ -44,7 +44,7 @@ from quorate.objects.values.hints import (
     classes_of,
 )
 from quorate.objects.values.instances import ITEMS, Layout, layout_of
-from quorate.objects.values.records import is_model
+from quorate.objects.values.records import is_model, is_typed_dict
 from quorate.objects.values.scopes import Scope
 
 UNHANDLED: Final[Any] = object()
@@ -173,7 +173,7 @@ class _Converters:
         return self._record(declared.cls, fields)
 
     def _record(self, cls: type, fields: dict[str, Converter]) -> Converter:
-        if is_typeddict(cls):
+        if is_typed_dict(cls):
             return converters.with_keys(fields, is_mutable=True)
         layout = self._layout(cls)
         if layout is None or layout.base not in (None, tuple):
