@@ -10,15 +10,11 @@ import re
 import sys
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from quorate.text.wording import printable
 
-if TYPE_CHECKING:
-    from importlib.metadata import Distribution
-
 _LIBRARIES_MAX: Final = 256
-_TOP_LEVEL: Final = re.compile(r"^(\w+)[/.]", re.MULTILINE)
 _REQUIRED: Final = re.compile(r"[\w.-]+(?!.*\bextra\b)")
 
 in_use: Final[dict[str, str]] = {}
@@ -34,17 +30,12 @@ def note_imports(packages: Iterable[str]) -> None:
     with suppress(Exception):  # broken metadata on one machine must not fail a version
         from importlib import metadata  # slow to import, and needed only with libraries
 
-        names = sorted(name for one in metadata.distributions() if _provides(one, new) and (name := one.name))
+        providers = metadata.packages_distributions()
+        names = sorted(name for package in new for name in providers.get(package, ()) if name)
         for name in (re.sub(r"[-_.]+", "-", name).lower() for name in names):  # it grows by their requirements
             if name not in (*in_use, "quorate") and len(in_use) < _LIBRARIES_MAX and (release := _installed(name)):
                 in_use[name] = release
                 names += (found[0] for found in map(_REQUIRED.match, metadata.requires(name) or ()) if found)
-
-
-def _provides(distribution: Distribution, packages: set[str]) -> bool:
-    """`metadata.packages_distributions` would parse the metadata and each path of everything that is installed."""
-    declared = (distribution.read_text("top_level.txt") or "").split()
-    return not packages.isdisjoint(declared or _TOP_LEVEL.findall(distribution.read_text("RECORD") or ""))
 
 
 def _installed(name: str) -> str | None:
