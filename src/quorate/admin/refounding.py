@@ -182,8 +182,9 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
 def _review(first: First, folder: Path, ui: UI) -> None:
     """Name the lost checks and the admitted keys. The endorsed digest fixes those, so no member can shut one out."""
     admitted = [row.grant for row in decode_rows(first.state.tables.access) if not row.revoked_at]
-    revoked, doubts = revocations_known_to(folder)
+    # A lost log needs no question: the endorsers' logs show that the backup is complete, or they have accepted a loss.
+    (revoked, _), harms = revocations_known_to(folder), list(first.lost_checks)
     if names := ", ".join(one.name for one in admitted if one.public_key in revoked):
-        doubts.append(f"the keys of {names} were revoked since, and must be revoked again")
-    ui.accept([*first.lost_checks, *doubts])
+        harms.append(f"the keys of {names} were revoked since, and must be revoked again")
+    ui.accept(harms)
     ui.tell(describe_admitted(admitted))
