@@ -59,6 +59,18 @@ class Ids:
     def get(self): self._step(); return self.last
     def peek(self): return self.last
 
+class Templates:
+    entry = tag = started = None
+    def load(self):
+        self.entry = self.entry or Entry(tag=("a", 1))
+        if self.tag is None:
+            self.tag = Tag()
+        return self.entry.tag, self.tag.size
+
+class Uptime(Templates):
+    def since(self): self.started = self.started or time.time()
+    def first(self, tag): self.entry = self.entry or Entry(tag)
+
 class Ticket:
     count, issued = 0, []
     @classmethod
@@ -69,7 +81,7 @@ def collect(item, items=[]): remember(item, into=items)
 def take(source): return next(source)
 
 fill()
-SHARED, IDS = Tag(), Ids()
+SHARED, IDS, TEMPLATES, UPTIME = Tag(), Ids(), Templates(), Uptime()
 
 @quorate.replicated
 class Account:
@@ -110,6 +122,8 @@ MISTAKES = {
     "return str(object())": "add the missing",
     "time.process_time()": "process",
     "IDS.get()": "variable `IDS`",
+    "UPTIME.since()": "variable `UPTIME`",
+    "UPTIME.first(self.note)": "variable `UPTIME`",
     "Ticket.count += 1": "variable `Ticket`",
     "Ticket.issue()": "variable `Ticket`",
     "remember(1, SEEN['all'])": "variable `SEEN`",
@@ -142,6 +156,7 @@ HARMLESS = {
     "print(fill); return '<function f at 0x7f1234567890>'": "<function f at 0x7f1234567890>",
     "return json.dumps(fill, default=str)": '"<function fill at 0x000000000000>"',
     "remember(1, own := []); collect(2, own); return str((own, IDS.peek()))": "([1, 2], 0)",
+    "return str(TEMPLATES.load())": "(('a', 1), 0)",
     "return str(double(2) + FEES['low'] + TABLE[1])": "6",
     "SEEN = {}; SEEN[1] = 1; return str(SEEN)": "{1: 1}",
     "import colorsys, mimetypes; return mimetypes.MimeTypes().guess_type('a.html')[0]": "text/html",

@@ -96,10 +96,11 @@ def _follow_calls(bodies: list[_Body]) -> None:
 
 
 def _changes_by(nodes: list[ast.AST]) -> Iterator[tuple[ast.expr, str]]:
+    constants = set(map(_lazy_constant_in, nodes))
     for node in nodes:
         match node:
             case ast.Name(ctx=ast.Store() | ast.Del()) | ast.Attribute(ctx=ast.Store() | ast.Del()):
-                yield node, ASSIGNED
+                yield from [] if node in constants else [(node, ASSIGNED)]
             case ast.Subscript(ctx=ast.Store() | ast.Del()):
                 yield node.value, MUTATED
             case ast.Call(func=function, args=[target, *_]) if _CHANGES_ARGUMENT.fullmatch(ast.unparse(function)):
@@ -108,6 +109,19 @@ def _changes_by(nodes: list[ast.AST]) -> Iterator[tuple[ast.expr, str]]:
                 yield target, MUTATED
             case ast.Call(func=ast.Name(id="next"), args=[target, *_]):
                 yield target, ADVANCED
+
+
+def _lazy_constant_in(node: ast.AST) -> ast.expr | None:
+    """The attribute that a statement initialises lazily, with a class and literals. Like a `cached_property`, it gets
+    the same value in whichever call comes first."""
+    match node:
+        case ast.Assign([target], ast.BoolOp(ast.Or(), [tested, value])) | ast.If(
+            ast.Compare(tested, [ast.Is()], [ast.Constant(None)]), [ast.Assign([target], value)], []
+        ) if isinstance(target, ast.Attribute) and ast.unparse(target) == ast.unparse(tested):
+            names = [one for one in ast.walk(value) if isinstance(one, ast.Name)]
+            if isinstance(value, ast.Call) and names == [value.func] and names[0].id[0].isupper():
+                return target
+    return None
 
 
 def _aliases_in(nodes: list[ast.AST]) -> Iterator[tuple[str, ast.expr]]:
