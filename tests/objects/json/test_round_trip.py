@@ -253,12 +253,16 @@ class DatedPair(NamedTuple):
     day: Any
 
 
+MARKED_DAY = {"day": "2030-01-31", "$inexact": "day"}
+
+
 @pytest.mark.parametrize(
     ("hint", "value", "shown"),
     [
-        (Dated, {"day": DAY}, {"day": "2030-01-31", "$inexact": "day"}),
+        (Dated, {"day": DAY}, MARKED_DAY),
         (DatedPair, DatedPair(1, DAY), [1, "2030-01-31", {"$inexact": "day"}]),
-        (Event, Event("", {"day": DAY}), {"when": "", "inside": {"day": "2030-01-31", "$inexact": "day"}}),
+        (Event, Event("", {"day": DAY}), {"when": "", "inside": MARKED_DAY}),
+        (Event, Event(DAY, {"day": DAY}), {"when": "2030-01-31", "inside": MARKED_DAY, "$inexact": "when"}),
     ],
 )
 def test_a_typed_dict_and_a_named_tuple_are_marked_like_other_records(hint, value, shown):

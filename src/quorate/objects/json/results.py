@@ -16,7 +16,7 @@ from quorate.objects.json.from_json import INEXACT
 from quorate.objects.json.round_trip import doubtful_fields, has_code, read_back
 from quorate.objects.json.serializers import serialize_record, serialized_fields
 from quorate.objects.values import codec
-from quorate.objects.values.display import NODES_MAX, TEXT_WRITERS, TOO_MANY_PARTS, Walker, alternatives, tag_of
+from quorate.objects.values.display import TEXT_WRITERS, Walker, alternatives, tag_of
 from quorate.objects.values.hints import Record, Type, record_of
 from quorate.objects.values.instances import EXTRA, layout_of
 from quorate.objects.values.scopes import CollectingScope, Scope
@@ -41,7 +41,8 @@ class ResultWriter(Walker):
         self._scope: Final = CollectingScope()
         super().__init__(may_abridge=False, classes=self._scope.classes)
         self._savable, self._write = savable, write
-        self._depth, self._is_in_copy, self.has_copied = 0, False, False
+        self._depth = 0
+        self._is_in_copy = self._has_marked = self.has_copied = False
 
     def convert(self, value: Any, declared: Type) -> Any:
         """Return the JSON of a value, or of one of its parts."""
@@ -68,20 +69,15 @@ class ResultWriter(Walker):
             fields = record.fields_of(value)
             if tuple(fields) != record.names or (record.is_model and getattr(value, EXTRA, True)):
                 return _NEEDS_COPY
-            self._count(len(fields))
+            self._take_room(len(fields))
             shown = self._record(value, fields, kind, record.declared)
             return record.tag | shown if record.tag and type(shown) is dict else shown
         # Which error a set raises must not depend on its order.
         if kind in (list, tuple, dict) or (kind in (set, frozenset) and _NEVER_FAIL.issuperset(map(type, value))):
-            self._count(len(value))
+            self._take_room(len(value))
         elif not (kind in (float, bytes) or (kind is int and value.bit_length() < 64) or has_text_form(value)):
             return value._name_ if _is_shown_by_name(kind, declared) else _NEEDS_COPY
         return self._expand(value, alternatives(declared))
-
-    def _count(self, parts: int) -> None:
-        self._nodes += parts
-        if self._nodes > NODES_MAX:
-            raise ValueError(TOO_MANY_PARTS)
 
     def _finish(self, value: Any, fields: Mapping[str, Any], record: Record, shown: dict[str, Any]) -> Any:
         if serialized := serialized_fields(record.cls):
@@ -92,8 +88,10 @@ class ResultWriter(Walker):
         if not doubtful and not has_code(record.cls):
             return shown
         original = self._copy(value) if doubtful else None
-        if not (inexact := ", ".join(read_back(record, shown, doubtful, original, ResultWriter(()).convert))):
+        unmarked = _without_marks(shown) if self._has_marked else shown  # a client may replace the marked part
+        if not (inexact := ", ".join(read_back(record, unmarked, doubtful, original, ResultWriter(()).convert))):
             return shown
+        self._has_marked = True
         return shown | {INEXACT: {INEXACT: inexact} if issubclass(record.cls, tuple) else inexact}
 
     def _copy(self, record: Any) -> Any:
@@ -101,8 +99,16 @@ class ResultWriter(Walker):
         return codec.read(self._write(record, self._scope), Scope(self._scope.classes.values()))
 
 
+def _without_marks(shown: Any) -> Any:
+    if type(shown) is dict:
+        return {name: _without_marks(one) for name, one in shown.items() if name != INEXACT}
+    if type(shown) is list:  # a named tuple has its mark as a last item
+        return [_without_marks(one) for one in shown if type(one) is not dict or list(one) != [INEXACT]]
+    return shown
+
+
 class _PlainRecord(NamedTuple):
-    """A class whose instances are read without the user's code, at a place where it is expected."""
+    """How to read the fields of a record without copying it. Only classes without hooks allow that."""
 
     declared: Record
     fields_of: Callable[[Any], Any]

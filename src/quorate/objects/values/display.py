@@ -16,7 +16,7 @@ from enum import Enum
 from fractions import Fraction
 from functools import cache
 from itertools import chain, repeat
-from typing import Any, Final, cast, get_args
+from typing import Any, Final, get_args
 from uuid import UUID
 
 import msgspec
@@ -37,21 +37,20 @@ from quorate.objects.values.hints import (
     record_of,
 )
 from quorate.objects.values.instances import PRIVATE, StandIn, generic_origin_of, member_name, plain
-from quorate.objects.values.records import allows_extras
+from quorate.objects.values.records import allows_extras, is_typed_dict
 from quorate.objects.values.texts import has_text_form, text_of, text_parts
 
 Classes = Mapping[tuple[str, str], type]
 """Classes by name and module."""
 
 NODES_MAX: Final = 1_000_000
-TOO_MANY_PARTS: Final = f"the result has more than {NODES_MAX:,} parts: return it in pages"
 _INTEGER_BITS_MAX: Final = 4096
 """Maximum bits of an integer shown in decimal; Python refuses much longer ones."""
 TEXT_WRITERS: Final[dict[type, Callable[[Any], Any]]] = {
     **dict.fromkeys((Decimal, UUID, Fraction), str),
     **dict.fromkeys((date, datetime, time, timedelta), msgspec.to_builtins),
 }
-"""How the common scalars are written that JSON lacks."""
+"""For the common types that JSON lacks, the function that writes a value as text."""
 
 
 def as_json_value(value: Any, declared: Type = ANY, *, may_abridge: bool = True, classes: Classes | None = None) -> Any:
@@ -105,15 +104,20 @@ class Walker:
 
     def convert(self, value: Any, declared: Type) -> Any:
         """Return the JSON of a value, or of one of its parts."""
-        self._nodes += 1
-        if id(value) in self._ancestors or self._nodes > NODES_MAX:
-            if self._may_abridge:
-                return "..."
-            raise ValueError(TOO_MANY_PARTS)
+        if not self._take_room(1, is_cycle=id(value) in self._ancestors):
+            return "..."
         self._ancestors.add(id(value))
         converted = self._expand(value, alternatives(declared))
         self._ancestors.remove(id(value))
         return converted
+
+    def _take_room(self, parts: int, *, is_cycle: bool = False) -> bool:
+        """Count *parts*, and return whether they fit. If not, raise ValueError unless the result may be abridged."""
+        self._nodes += parts
+        fits = not is_cycle and self._nodes <= NODES_MAX
+        if not fits and not self._may_abridge:
+            raise ValueError(f"the result has more than {NODES_MAX:,} parts: return it in pages")
+        return fits
 
     def _finish(self, value: Any, fields: Mapping[str, Any], record: Record, shown: dict[str, Any]) -> Any:
         """Return the JSON of a record, given the JSON that is *shown* of its *fields*."""
@@ -135,8 +139,9 @@ class Walker:
                 value = {key: one for key, one in value.items() if key not in hidden}
             declared = next((one for one in options if isinstance(one, Dictionary | Record)), ANY)
             shown = self._mapping(value, declared)
-            is_typed_dict = isinstance(declared, Record) and issubclass(declared.cls, dict) and type(shown) is dict
-            return self._finish(value, value, cast(Record, declared), shown) if is_typed_dict else shown
+            if isinstance(declared, Record) and is_typed_dict(declared.cls) and type(shown) is dict:
+                return self._finish(value, value, declared, shown)
+            return shown
         if not isinstance(value, Sequence | Set) or isinstance(value, str | bytes | bytearray | memoryview):
             return _scalar(value)
         return self._items(value, options)
@@ -236,8 +241,6 @@ def set_order(item: Any) -> tuple[float, str, bool]:
 
 
 def _scalar(value: Any) -> Any:
-    if write := TEXT_WRITERS.get(type(value)):
-        return write(value)
     if isinstance(value, Enum):
         return value.name
     if isinstance(value, int):
@@ -252,4 +255,4 @@ def _scalar(value: Any) -> Any:
             return {"base64": b64encode(bytes(value)).decode()}
     if isinstance(value, slice | msgspec.msgpack.Ext):  # their text differs between processes
         return f"<{type(value).__name__}>"
-    return msgspec.to_builtins(value) if isinstance(value, date | time | timedelta) else str(value)
+    return next((write for cls, write in TEXT_WRITERS.items() if isinstance(value, cls)), str)(value)
