@@ -180,7 +180,10 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
 
 
 def _review(first: First, folder: Path, ui: UI) -> None:
-    """Name the lost checks and the admitted keys. The endorsed digest fixes those, so no member can shut one out."""
+    """Ask before a restore that loses checks or lets revoked keys in again, and list the keys that it admits.
+
+    A member cannot leave a key out, as all must restore the state that was endorsed.
+    """
     admitted = [row.grant for row in decode_rows(first.state.tables.access) if not row.revoked_at]
     # A lost log needs no question: the endorsers' logs show that the backup is complete, or they have accepted a loss.
     (revoked, _), harms = revocations_known_to(folder), list(first.lost_checks)

@@ -40,14 +40,15 @@ def revocations_known_to(folder: Path) -> tuple[set[bytes], list[str]]:
     Also return a warning if more than f of their logs cannot be read, as the others may lack a revocation.
     """
     paths = replica_folders(folder.parent) if folder.name == CLIENT_FOLDER else [folder]
+    identities = {path: identify(path) for path in paths}
     revoked, unreadable = _listed(folder), []
-    for path in paths:
+    for path, identity in identities.items():
         try:
-            revoked.update(_known_to_replica(path))
+            revoked.update(_known_to_replica(path, identity.public_key))
         except (BackupRefused, ConfigurationError, MalformedMessage, StorageDamaged, OSError):
-            if (path / MARKER_FILE).exists() and identify(path).is_present:  # it has run, and has not left
+            if (path / MARKER_FILE).exists() and identity.is_present:  # it has run, and has not left
                 unreadable.append(str(path))
-    members = sum(identify(path).is_present for path in paths)
+    members = sum(identity.is_present for identity in identities.values())
     if unreadable and len(unreadable) > quorums_of(members).faults:
         return revoked, [f"revoked keys may be let in again, as no log can be read in {', '.join(unreadable)}"]
     return revoked, []
@@ -84,8 +85,8 @@ def _listed(folder: Path) -> set[bytes]:
         raise ConfigurationError(f"{path} cannot be read as a list of public keys: {error}; correct it") from None
 
 
-def _known_to_replica(path: Path) -> Iterable[bytes]:
-    replica = load_copy(path, identify(path).public_key)
+def _known_to_replica(path: Path, public_key: str | None) -> Iterable[bytes]:
+    replica = load_copy(path, public_key)
     try:
         return _logged(read_log(replica))
     except FileNotFoundError:

@@ -125,10 +125,10 @@ def refuse_unenforceable(name: str) -> None:
 
 
 def checks_lost_in_format_7(name: str, version: str, sources: Mapping[str, bytes], *, has_checks: bool) -> list[str]:
-    """Name the classes of records that lose a check if this version goes on in state format 7. Only one that began in
-    format 6 *has_checks*. *sources* are archived files by name, beside those on this machine.
+    """Name the record classes of a class version whose validators run less often in state format 7.
 
-    Raises ConfigurationError if the version cannot go on.
+    *has_checks* is false for a version from before format 6, which never repeated them. *sources* are the version's
+    files from a backup, by name. Raises ConfigurationError if the version would not load again at the switch.
     """
     search_current_folder()
     path = source_of(name) or Path(f"{name.replace('.', '/')}.py").absolute()

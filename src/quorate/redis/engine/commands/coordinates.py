@@ -25,10 +25,10 @@ _CELLS: Final = 1 << _STEPS
 _RADIAN: Final = pi / 180.0
 _MARGIN: Final = 1e-6
 """Degrees added around a search area, so that rounding excludes no member."""
-_DOUBT: Final = 1e-3
-_FAR: Final = 19e6
-"""Metres. Below `_FAR`, the C library's rounding changes a distance by less than a thousandth of `_DOUBT`. Nearer to
-the antipode, the arcsine magnifies it."""
+_TOLERANCE_METRES: Final = 1e-3
+"""A thousand times the error that the C library's rounding causes in a distance."""
+_NEAR_ANTIPODE_METRES: Final = 19e6
+"""From this distance on, the arcsine magnifies that error."""
 _spread: Final = [sum((number >> bit & 1) << 2 * bit for bit in range(8)) for number in range(256)]
 """Lookup table that spreads the bits of a byte over the even bit positions."""
 
@@ -114,12 +114,13 @@ class Area(NamedTuple):
         return distance(self.centre, place_of(score), self.trigonometry)
 
     def _estimate(self, one: Coordinates, other: Coordinates, limit: float = -math.inf) -> float:
-        """Return a distance that is well within `_DOUBT` of the exact one, and on the same side of *limit*.
+        """Return a distance that is within the tolerance of the exact one, and on the same side of *limit*.
 
         Portable trigonometry is twenty times slower, so it is used only where the last digits could matter.
         """
         metres = distance(one, other, OF_THE_C_LIBRARY)
-        return metres if metres < _FAR and abs(metres - limit) > _DOUBT else distance(one, other, self.trigonometry)
+        is_certain = metres < _NEAR_ANTIPODE_METRES and abs(metres - limit) > _TOLERANCE_METRES
+        return metres if is_certain else distance(one, other, self.trigonometry)
 
     def _estimate_inside(self, place: Coordinates) -> float | None:
         """Estimate the distance from the centre, or return None if *place* is outside the area."""
@@ -147,7 +148,7 @@ class Area(NamedTuple):
     def nearest_first(self, members: Iterable[Found]) -> list[Found]:
         """Sort by exact distance, and then by name."""
         found = sorted(members)
-        close = [at for at in range(1, len(found)) if found[at][0] - found[at - 1][0] <= _DOUBT]
+        close = [at for at in range(1, len(found)) if found[at][0] - found[at - 1][0] <= _TOLERANCE_METRES]
         exact = cache(self.distance_of)  # many members may share a place
         for at in {*close, *(at - 1 for at in close)}:
             found[at] = exact(found[at][2]), *found[at][1:]
