@@ -63,13 +63,22 @@ def test_up_refuses_a_mistake_from_between_init_and_the_first_start():
     assert "\\n" not in refusal
 
 
+@pytest.mark.parametrize("line", ["join replica", "join a", "restore cluster.toml replica --cluster"])
+def test_a_new_folder_trusts_no_file_without_its_fingerprint(line):
+    run(FOUND)
+    assert "add --fingerprint" in run(f"{line} cluster.toml", 2)
+    assert not list(Path().glob("*/cluster.toml"))
+
+
 def test_join_and_the_first_start_refuse_other_code_by_name():
-    refusal = f"founded on version {run(f'{FOUND} --json')['class_version']} of tariff"
+    founded = run(f"{FOUND} --json")
+    refusal = f"founded on version {founded['class_version']} of tariff"
+    join_replica = f"join replica cluster.toml --fingerprint {founded['fingerprint']}"
     Path("fees.py").write_bytes(b"FEE = 50\n")
-    assert refusal in run("join replica cluster.toml", 2)
+    assert refusal in run(join_replica, 2)
     assert not Path("replica/cluster.toml").exists()
     Path("fees.py").write_bytes(b"FEE = 1\n")
-    run("join replica cluster.toml")
+    run(join_replica)
     Path("fees.py").write_bytes(b"FEE = 500\n")
     with pytest.raises(ConfigurationError, match=refusal):
         find(load_replica(Path("replica")))

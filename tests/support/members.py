@@ -4,8 +4,11 @@ import importlib
 import json
 import re
 from contextlib import contextmanager
+from pathlib import Path
 
 import quorate
+from quorate.auth.fingerprint import fingerprint
+from quorate.folders.folder import load_configuration_file
 from quorate.local.addresses import free_ports
 from support.clusters import run_quorate
 
@@ -34,6 +37,10 @@ def done(*arguments, code=0):
     completed = run_quorate(*words, *["--yes"] * bool(re.match(_ASKING, " ".join(words))), seconds=180)
     assert completed.returncode == code, completed.stdout + completed.stderr
     return completed.stdout + completed.stderr if code else completed.stdout
+
+
+def join(folder, file):
+    return done("join", folder, file, "--fingerprint", fingerprint(load_configuration_file(Path(file))))
 
 
 def names(directory):

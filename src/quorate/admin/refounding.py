@@ -58,12 +58,18 @@ class OwnBackup(NamedTuple):
     accept_loss: bool
 
 
-def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
-    """Load a received cluster file. Its current or founding fingerprint must match *wanted*, if that is given."""
+def read_cluster_file(path: Path, wanted: str | None, folder: Path) -> ClusterConfiguration:
+    """Load a cluster file that *folder* has received. Its current or founding fingerprint must match *wanted*, which
+    only a folder with a cluster file of its own may omit."""
     if not path.exists():
         raise ConfigurationError(f"{path} does not exist: name the {CLUSTER_FILE} that was sent to you")
     configuration = load_configuration_file(path / CLUSTER_FILE if path.is_dir() else path)
     if wanted is None:
+        if (folder / KEY_FILE).exists() and not (folder / CLUSTER_FILE).exists():
+            raise ConfigurationError(
+                f"{folder} knows no cluster yet, and whoever wrote {path} could lie: add --fingerprint with what "
+                "`quorate found` or `quorate client add` has printed, and compare that with the other members"
+            )
         return configuration
     first = founding.as_founded(configuration) or configuration
     if wanted.strip().lower() not in (fingerprint(configuration), fingerprint(first)):
@@ -151,7 +157,7 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
     *wanted* is the expected fingerprint of *file*. `cluster.toml` is replaced last, so an interruption leaves the old
     configuration in effect.
     """
-    present = read_cluster_file(file, wanted)
+    present = read_cluster_file(file, wanted, folder)
     new = founding.first_of(present, file)
     beginning, key_pair = _beginning_of(new, file), load_key(folder / KEY_FILE, ui.passphrase)
     replica = ReplicaFolder(folder, load_replica_settings(folder), key_pair, new)

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from quorate.admin import added_clients, monitors
 from quorate.admin.certificates import authority_of, certifier
 from quorate.admin.connecting import connect
+from quorate.auth.fingerprint import fingerprint
 from quorate.backup.revocations import note_revocations
 from quorate.cli.common.directory import (
     ClusterCommand,
@@ -146,7 +147,9 @@ def add(
         prepared = load_client_file(key)
         entry = replace(wanted, public_key=prepared.public_key, owner=owner or prepared.owner)
         done = _submit(directory, entry, None, timeout, is_new=False)
-        done.show(as_json, f"  send it a {CLUSTER_FILE}; its owner runs: {own_name()} join FOLDER {CLUSTER_FILE}")
+        known = fingerprint(load_client(directory, ask_passphrase)[1])
+        command = f"{own_name()} join FOLDER {CLUSTER_FILE} --fingerprint {known}"
+        done.show(as_json, f"  send it your {CLUSTER_FILE}; its owner runs: {command}")
         return
     if out is None or key is not None:
         raise ConfigurationError("give --out for a new folder; or --key, which takes no options for a folder")

@@ -253,16 +253,16 @@ def writing(path: Path) -> Iterator[None]:
 def join(folder: Path, file: Path, wanted: str | None, authority: Path | None, as_json: bool) -> None:
     """Install FILE as the cluster.toml of a replica or client folder. With TLS, also create its certificate.
 
-    FOLDER was made by `quorate member prepare` or `quorate client prepare`. A client that already has a cluster.toml
-    accepts FILE only if signed reconfigurations lead to it, or enough replicas have endorsed it. A stopped replica
-    accepts FILE if signed reconfigurations, such as a move, lead to it.
+    FOLDER was made by `quorate member prepare` or `quorate client prepare`, and needs --fingerprint the first time.
+    A client that already has a cluster.toml accepts FILE only if signed reconfigurations lead to it, or enough replicas
+    have endorsed it. A stopped replica accepts FILE if signed reconfigurations, such as a move, lead to it.
 
     \b
     Example:  quorate join oslo cluster.toml --fingerprint 3f9c…
 
     Exit codes: 0 done; 2 FILE has another fingerprint, or does not fit the folder.
     """
-    configuration = refounding.read_cluster_file(file, wanted)
+    configuration = refounding.read_cluster_file(file, wanted, folder)
     key_pair = load_key(folder / KEY_FILE, ask_passphrase)
     with writing(folder):
         if (folder / REPLICA_FILE).exists():
@@ -270,8 +270,6 @@ def join(folder: Path, file: Path, wanted: str | None, authority: Path | None, a
         else:
             _join_client(folder, key_pair, configuration, file, authority)
     show(configuration, as_json)
-    if wanted is None and not as_json:
-        say("Compare the fingerprint with the others before you use the folder: whoever wrote the file could lie.")
 
 
 def _join_replica(folder: Path, key_pair: KeyPair, configuration: ClusterConfiguration, file: Path) -> None:
@@ -383,7 +381,7 @@ def endorse(folder: Path, file: Path, wanted: str | None, as_json: bool, **own: 
     Exit codes: 0 signed; 1 the backup gives another state; 2 a file or the folder is wrong, writes may be lost,
     or the replica runs.
     """
-    successor = refounding.read_cluster_file(file, wanted)
+    successor = refounding.read_cluster_file(file, wanted, folder)
     with writing(file), signals_as_ctrl_c():
         successor, signers, needed = refounding.endorse(
             folder, successor, file, refounding.OwnBackup(**own), Terminal(as_json)

@@ -322,7 +322,8 @@ def go_back_to_the_early_backup(members):
     new = "oslo riga ../public/bern.toml ../public/lima-4.toml --admin ../public/oslo-2.toml"
     members.run("oslo", f"quorate found oslo riga bern lima-2 --admin ../public/oslo-2.toml {early} --out stale.toml")
     assert "bern, lima-2 has left" in members.run("oslo", f"quorate endorse replica stale.toml {early}", code=2)
-    members.run("oslo", f"quorate found {new} {early} --out back.toml")
+    founded = json.loads(members.run("oslo", f"quorate found {new} {early} --out back.toml --json"))
+    back = f"--cluster ../public/back.toml --fingerprint {founded['fingerprint']}"
     assert "would be lost" in members.run("oslo", f"quorate endorse replica back.toml {early}", code=2)
     early += " --accept-loss"
     members.run("oslo", f"quorate endorse replica back.toml {early}")
@@ -330,5 +331,5 @@ def go_back_to_the_early_backup(members):
     members.run("riga", f"cp ../public/back-once.toml back.toml && quorate endorse replica back.toml {early}")
     members.run("riga", "cp back.toml ../public && quorate join shop back.toml")
     for name, folder in (("oslo", "replica"), ("riga", "replica"), ("bern", "fresh"), ("lima", "last")):
-        members.run(name, f"quorate restore ../public/early.backup {folder} --cluster ../public/back.toml")
+        members.run(name, f"quorate restore ../public/early.backup {folder} {back}")
         members.replicas[name, folder] = members.start(name, f"exec quorate replica {folder}", subprocess.DEVNULL)

@@ -19,7 +19,7 @@ from quorate.folders.folder import load_client, load_configuration, load_configu
 from quorate.local.addresses import free_ports
 from support.clusters import eventually, run_quorate
 from support.increments import increment
-from support.members import done
+from support.members import done, join
 from support.samples import long_except
 
 pytestmark = [pytest.mark.processes, pytest.mark.cluster_settings(checkpoint_interval=16)]
@@ -42,7 +42,7 @@ def founded(helpers, tmp_path, monkeypatch):
     options = "--tls", "--set", "checkpoint_interval=16", "--json"
     fingerprint = json.loads(done("found", *NAMES, "--admin", "admin", *options))["fingerprint"]
     for name in ("admin", *NAMES[:3]):
-        done("join", name, "cluster.toml")
+        done("join", name, "cluster.toml", "--fingerprint", fingerprint)
     replicas = [helpers.quorate_in_background("replica", name) for name in NAMES[:3]]
     assert increment("admin") == 1
     done("settings", "admin", "clock_skew_ms=6000")
@@ -118,7 +118,7 @@ def test_the_way_out_leaves_no_quorum_of_the_old_cluster(start_cluster, tmp_path
 def test_a_client_that_was_made_for_its_owner_joins_again_without_its_file(tmp_path):
     done("init", tmp_path / "shop")
     (tmp_path / "shop/application/cluster.toml").unlink()
-    done("join", tmp_path / "shop/application", tmp_path / "shop/replica-0/cluster.toml")
+    join(tmp_path / "shop/application", tmp_path / "shop/replica-0/cluster.toml")
     assert load_client(tmp_path / "shop/application")[1] == load_configuration(tmp_path / "shop/client")
 
 
@@ -160,7 +160,7 @@ def test_an_assembler_can_choose_nothing_that_join_does_not_show(prepared):
 
 def test_a_founded_cluster_is_told_how_to_begin_anew(prepared):
     done(*prepared)
-    done("join", "oslo", "cluster.toml")
+    join("oslo", "cluster.toml")
     assert "new keys" in done("init", "oslo", "--renew", code=2)
     assert "init" not in remedy_for(load_configuration(Path("oslo")))
 
@@ -177,7 +177,7 @@ def test_a_founder_that_has_never_run_has_lost_no_votes(helpers, tmp_path, monke
     done("client", "prepare", "admin")
     done("found", *NAMES[1:], "--admin", "admin", "--set", f"durability={case[1]}")
     for name in ("admin", *NAMES[1:]):
-        done("join", name, "cluster.toml")
+        join(name, "cluster.toml")
     for name in ("lima", "oslo"):
         helpers.quorate_in_background("replica", name)
     assert increment("admin") == 1

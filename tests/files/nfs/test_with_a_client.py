@@ -128,8 +128,8 @@ def test_a_read_only_key_makes_a_read_only_export(tmp_path, stack):
         assert client.access("file", os.W_OK)
     assert ",ro " not in cluster.announced["mount"]
     done("client", "prepare", reader)  # such a folder does not know its permissions
-    done("client", "add", cluster.folder.path, "reader", "--key", reader / "client.toml", "--read-only")
-    done("join", reader, cluster.folder.client() / "cluster.toml")
+    added = done("client", "add", cluster.folder.path, "reader", "--key", reader / "client.toml", "--read-only")
+    done("join", reader, cluster.folder.client() / "cluster.toml", *added.split()[-2:])
     cluster.kill()
     cluster.gateway[2] = str(reader)
 
