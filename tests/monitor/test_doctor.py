@@ -125,6 +125,16 @@ def test_a_large_field_is_a_note_if_f_plus_1_report_it(cluster_folder: ClusterFo
         assert bool(re.search("`Shop.orders` is so large.*`quorate.Map`", str(checks))) == is_named
 
 
+@pytest.mark.parametrize(("version_format", "is_old"), [(None, False), (0, True), (6, True), (7, False)])
+def test_classes_with_the_rules_of_an_old_format_are_named_if_f_plus_1_report_them(
+    cluster_folder, version_format, is_old
+):
+    answers = answers_of(4)
+    for replica, is_named in enumerate([False, is_old]):
+        answers[replica] |= {"class_version_format": version_format, "state_format": 7}
+        assert ("from before 0.7" in str(examine(evidence_of(cluster_folder, answers)))) == is_named
+
+
 def test_a_file_that_is_not_written_again_yet_blocks_restarts(cluster_folder: ClusterFolder) -> None:
     health = health_of(cluster_folder.configuration, [one | {"damaged_files": ["store.mdb"]} for one in answers_of(4)])
     assert (health.healthy, len(health.restart_blockers)) == (False, 4)

@@ -230,6 +230,8 @@ class Report(Struct, frozen=True, kw_only=True):
     """Some of the indexes that answer no query, each with its progress or its obstacle."""
     large_fields: list[tuple[str, str]] = []
     """Some of the plain collections that slow their objects down, each with the container to use instead."""
+    class_version_format: Natural | None = None
+    """The state format in which the class version in force was activated, and whose rules it keeps."""
     suspended_calls: list[str] = []
     """Some of the methods that are suspended for a key, each with the key's name and the end."""
     dropped_calls: dict[str, Natural] | None = None

@@ -263,6 +263,16 @@ def large_fields(replicas: Sequence[Replica], quorums: Quorums) -> list[str]:
     return confirmed([[text.format(*one) for one in replica.large_fields] for replica in replicas], quorums)
 
 
+def unguarded_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
+    """Yield a note if f + 1 replicas run a class version that lacks the safe defaults of their state format."""
+    known = [(one.class_version_format, one.state_format or 0) for one in replicas]
+    if sum(own is not None and own < features.GUARDED_CALLS <= newest for own, newest in known) >= quorums.weak:
+        yield (
+            "the classes in force are from before 0.7, so readers see their private fields, and a method's mistake can "
+            "stop the cluster: change the source, if only by a comment, and run `quorate upgrade DIR MODULE`"
+        )
+
+
 def bad_calls(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
     """Yield a note for each suspension, and for each client with dropped calls, that f + 1 replicas report."""
     for text in confirmed([replica.suspended_calls for replica in replicas], quorums):

@@ -265,6 +265,7 @@ def _sameness(case: _Case) -> Trial:
             "members before 0.7 may connect, and only TLS encrypts their links: update them, and run `quorate upgrade`"
         )
         findings.append(Finding("soon", text))
+    findings += _all("soon", diagnosis.unguarded_classes(case.answering, case.quorums))
     for field, name in (("version", "Quorate"), ("python", "Python")):
         versions = {replica.id: getattr(replica, field) for replica in case.answering if getattr(replica, field)}
         if len(groups := diagnosis.group_by_value(versions)) > 1:

@@ -481,6 +481,11 @@ class ObjectsService(TableService):
         classes = {} if self.active.registry is None else self.active.registry.classes
         return [found for stored in classes.values() for found in large_fields(stored, ChangedRows(self.table))]
 
+    def version_format(self) -> int | None:
+        """The state format in which the version in force was activated, if that is known."""
+        registry = self.active.registry
+        return registry.catalogue.version_format if registry is not None and registry.catalogue.version else None
+
     def needed_versions(self) -> set[str]:
         """The version in force, and those that a later call may need for a migration or a conversion."""
         row = self.table.get(CATALOGUE)

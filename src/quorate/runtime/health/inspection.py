@@ -211,6 +211,7 @@ class Inspector:
             failed_timers=service.failed_timers()[:_NAMES_MAX],
             unfinished_indexes=service.unfinished_indexes()[:_NAMES_MAX],
             large_fields=service.large_fields()[:_NAMES_MAX],
+            class_version_format=service.version_format(),
         )
 
     def _with_clients(self, told: Report) -> Report:
