@@ -21,8 +21,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.getgroup("quorate").addoption(
         "--quorate-determinism",
         choices=("warn", "error", "off"),
-        default="warn",
-        help="What to do if a call on quorate_cluster differs when it is executed twice. Default: warn. "
+        default="error",
+        help="What to do if a call on quorate_cluster differs when it is executed twice. Default: error. "
         "Unless it is off, classes that `quorate up` refuses fail the test.",
     )
 

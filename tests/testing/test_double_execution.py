@@ -119,12 +119,12 @@ def test_orders(quorate_cluster):
 @pytest.mark.parametrize(
     ("option", "outcome"),
     [
-        ("-Werror", "1 passed, 1 warning"),
-        ("--quorate-determinism=error", "1 failed"),
+        ("-q", "1 failed"),
+        ("--quorate-determinism=warn", "1 passed, 1 warning"),
         ("--quorate-determinism=off", "1 passed in"),
     ],
 )
-def test_pytest_warns_by_default_and_fails_on_request(tmp_path, monkeypatch, option, outcome):
+def test_pytest_fails_by_default_and_warns_on_request(tmp_path, monkeypatch, option, outcome):
     output = run_pytest(tmp_path, monkeypatch, USERS_TEST, option)
     assert outcome in output
     assert ("`Shop.order` on `a` gave different results" in output) != option.endswith("off")
