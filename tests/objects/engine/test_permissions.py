@@ -152,9 +152,9 @@ class Chores(quorate.Queue[str]):
         self.put(item)
 
 
-@pytest.fixture
-def members():
-    cluster = LocalCluster(settings={"multi_party": True})
+@pytest.fixture(params=[False, True], ids=["single", "multi_party"])
+def members(request):
+    cluster = LocalCluster(settings={"multi_party": request.param})
     return [cluster.client(name, owner=name) for name in ("oslo", "riga")]
 
 
@@ -164,14 +164,14 @@ def test_nobody_gives_back_a_delivery_of_a_queue_with_its_own_rules(members, cls
     oslo.clock.state_format, jobs = state_format, oslo.open(cls, "j")
     jobs.put("pay out")
     taken = jobs.take(100)
-    with pytest.raises(LookupError, match="multi_party") if is_refused else nullcontext():
+    with pytest.raises(LookupError, match="call its public methods") if is_refused else nullcontext():
         riga.together(give_back_call(riga.open(cls, "j"), taken.number))
     assert jobs.done(taken.number) == is_refused
 
 
 def test_nobody_blocks_a_lock_with_its_own_rules_by_waiting(members):
     oslo, riga = members
-    with pytest.raises(LookupError, match="multi_party"):
+    with pytest.raises(LookupError, match="call its public methods"):
         riga.together(wait_call(riga.open(Gate, "g"), 1, is_waiting=True))
     assert oslo.open(Gate, "g").acquire(30) is not None
     turnstile = oslo.open(Turnstile, "t")
@@ -185,7 +185,7 @@ def test_inherited_special_methods_get_around_no_override(members, is_native):
         oslo.clock.service.execute = direct.execute
     ours, theirs = (one.open(Prices, "p") for one in members)
     ours["tea"] = 5
-    with pytest.raises(LookupError, match="multi_party"):
+    with pytest.raises(LookupError, match="call its public methods"):
         riga.together(quorate.call(theirs.__setitem__, "tea", 1))
     with pytest.raises(PermissionError, match="only oslo"):
         theirs["tea"]

@@ -30,9 +30,10 @@ def refuse_unless_open(
     if registry.kept and call.method not in (NAMES, SHOW.name):
         _refuse_if_kept(registry, stored.info, call.name)
     is_guarded = authority.is_multi_party and context.state_format >= features.SUBCLASS_RULES
-    if is_guarded and method.name in registry.shortcuts[stored.name]:
+    if (is_guarded or registry.has_caller_rules) and method.name in registry.shortcuts[stored.name]:
         # As for an unknown method, so that clients fall back to the public ones.
-        raise LookupError(f"with multi_party, {stored.info.name} has no {method.name}: call its public methods")
+        cause = "with multi_party" if is_guarded else "with rules about its callers"
+        raise LookupError(f"{cause}, {stored.info.name} has no {method.name}: call its public methods")
 
 
 def refuse_unless_auditing(authority: Authority, context: Context) -> None:
@@ -53,4 +54,4 @@ def why_not_deletable(registry: ClassRegistry, info: ClassInfo, authority: Autho
     if authority.is_multi_party:
         remedy = "no ready-made class does" if info.is_battery else _NEEDS_CHECK
         return f"with multi_party the class must allow it, and {remedy}"
-    return _HAS_RULES if registry.guards_deletion and not (info.is_battery or context.is_administrator) else None
+    return _HAS_RULES if registry.has_caller_rules and not (info.is_battery or context.is_administrator) else None

@@ -123,7 +123,7 @@ class ActiveVersion:
             is_guarded = catalogue.version_format >= features.GUARDED_DELETION and names_caller(self._sources())
             self._catalogue_row, self.registry = (
                 written,
-                ClassRegistry(self.class_infos, catalogue, use, state_format, guards_deletion=is_guarded),
+                ClassRegistry(self.class_infos, catalogue, use, state_format, has_caller_rules=is_guarded),
             )
         return self.registry
 

@@ -51,15 +51,15 @@ class ClassRegistry:
     """The classes of the active version. `use(version)` switches to a version's modules and returns its classes."""
 
     def __init__(
-        self, infos: _ClassInfos, catalogue: Catalogue, use: _Use, state_format: int, *, guards_deletion: bool = False
+        self, infos: _ClassInfos, catalogue: Catalogue, use: _Use, state_format: int, *, has_caller_rules: bool = False
     ) -> None:
         self.catalogue: Final = catalogue
         self.state_format: Final = state_format
         is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
         self.has_plain_records: Final = state_format >= features.PLAIN_RECORDS and not is_lenient
         """Whether the rules for records apply. In a version of format 2 a value has its type only once it is stored."""
-        self.guards_deletion: Final = guards_deletion
-        """Whether the classes may have rules about their callers, which a deletion would get around."""
+        self.has_caller_rules: Final = has_caller_rules
+        """Whether the classes may have rules about their callers, which a deletion or a shortcut would get around."""
         self._use: Final = use
         self.checks_of: Final = cache(checks_of)
         self.began_in_format_2: Final = catalogue.lenient is not None
