@@ -142,10 +142,10 @@ def test_no_method_runs_in_the_client_unnoticed(quorate_cluster, decorator):
 
 
 @pytest.mark.parametrize("name", ["__init__", "__post_init__"])
-def test_a_constructor_that_would_not_run_is_named(name):
+def test_a_constructor_that_would_not_run_is_refused(quorate_cluster, name):
     base = type("Base", (), {name: lambda self: None})
-    with pytest.warns(UserWarning, match="never runs for a Child"):
-        quorate.replicated(type("Child", (base,), {}))
+    with pytest.raises(quorate.ConfigurationError, match="never runs for a Child"):
+        quorate_cluster.open(quorate.replicated(type("Child", (base,), {})), "a")
 
 
 @pytest.mark.parametrize("element", ["one", "(one, 1)"])

@@ -35,7 +35,6 @@ from typing import (
     get_origin,
     get_type_hints,
 )
-from warnings import warn
 
 from quorate import features
 from quorate.objects.call_context import has_feature, hash_of, needs_call_context, pretend
@@ -100,8 +99,6 @@ def replicated(cls: type[_Class]) -> type[_Class]:
         raise TypeError(
             f"{cls.__name__} has an __init__; declare its fields in the class instead, for example `balance: int = 0`"
         )
-    if skipped := _constructor_of(cls):
-        warn(f"{skipped} never runs for a {cls.__name__}: give the fields defaults, or use a method", stacklevel=2)
     setattr(cls, _CLASS_INFO, info)
     if not info.is_dataclass:
         cls.__init__ = _initialise  # type: ignore[method-assign]
@@ -129,8 +126,7 @@ def _adopt_dataclass(cls: type[Any]) -> bool:
 
 
 def _constructor_of(cls: type) -> str | None:
-    """Return the name of a user-written constructor that the class inherits, or None. Having one is not an error,
-    because stored versions must still load."""
+    """Return the name of a user-written constructor that would never run, or None."""
     function = getattr(cls, "__post_init__", None) or inspect.getattr_static(cls, "__init__")
     is_users = is_written_out(function) and function.__module__ not in (__name__, "typing")
     return function.__qualname__ if is_users else None
@@ -199,6 +195,7 @@ class ClassInfo:
     def __init__(self, cls: type) -> None:
         self.cls: Final = cls
         self.is_dataclass: Final = _adopt_dataclass(cls)
+        self.skipped_constructor: Final = _constructor_of(cls)
         self.fields: Final = _fields_of(cls)
         for name in self.fields:
             _default_of(cls, name)  # a missing default fails at the class statement

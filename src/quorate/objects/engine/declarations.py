@@ -59,6 +59,8 @@ def unenforceable(infos: Mapping[str, ClassInfo]) -> list[str]:
 
 
 def _unenforceable(info: ClassInfo) -> Iterator[str]:
+    if info.skipped_constructor:
+        yield f"{info.skipped_constructor} never runs for a {info.name}: give the fields defaults, or use a method"
     stored = stored_annotations(info)
     for title, hint in (places := stored | parameter_annotations(info)).items():
         for cls in records_within(hint, skips=title not in stored):
