@@ -354,7 +354,12 @@ class LocalCluster(Client):
         return super().open(cls, name, timeout=timeout)
 
     def names(
-        self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
+        self,
+        cls: type[Any],
+        after: str | None = None,
+        count: int | None = None,
+        *,
+        timeout: float | None = INVOKE_SECONDS,
     ) -> list[str]:
         """List the stored objects of a class, like `Client.names`."""
         self.clock.service.learn(get_origin(cls) or cls)

@@ -172,14 +172,26 @@ class AsyncClient:
         return open_object(cls, name, self if timeout is INVOKE_SECONDS else WithDefault(self, timeout))
 
     async def names(
-        self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
+        self,
+        cls: type[Any],
+        after: str | None = None,
+        count: int | None = None,
+        *,
+        timeout: float | None = INVOKE_SECONDS,
     ) -> list[str]:
-        """Return up to *count* names of objects of *cls*, oldest first, starting after the name *after*."""
+        """Return the names of the objects of *cls*, oldest first. See `Client.names` for *after* and *count*."""
+        from quorate.objects.containers.names import next_page_size
         from quorate.objects.declaration.builtin_methods import NAMES
         from quorate.objects.proxy.opened import call_of_all
 
-        call = call_of_all(cls, self, "", NAMES, (after, count))
-        return (await self.together(call, timeout=timeout))[0]  # type: ignore[no-any-return]
+        names: list[str] = []
+        while (wanted := next_page_size(len(names), count)) > 0:
+            call = call_of_all(cls, self, "", NAMES, (names[-1] if names else after, wanted))
+            [page] = await self.together(call, timeout=timeout)
+            names += page
+            if len(page) < wanted:
+                break
+        return names
 
     async def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
         """Delete an object returned by `open`, and return whether it existed. See `Client.delete`."""

@@ -28,6 +28,7 @@ from quorate.errors import RequestFailed
 from quorate.host.service_import import connecting
 from quorate.host.thread_bridge import real_reentrant_lock, refuse_at_exit
 from quorate.objects.containers import Cursor
+from quorate.objects.containers.names import next_page_size
 from quorate.objects.declaration.builtin_methods import NAMES
 from quorate.objects.proxy.opened import Pending, call_of_all, deletion, open_object, perform
 from quorate.proofs.receipt import Receipt
@@ -88,14 +89,26 @@ class Client:
         return open_object(cls, name, self if timeout is INVOKE_SECONDS else WithDefault(self, timeout))
 
     def names(
-        self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
+        self,
+        cls: type[Any],
+        after: str | None = None,
+        count: int | None = None,
+        *,
+        timeout: float | None = INVOKE_SECONDS,
     ) -> list[str]:
-        """Return up to *count* names of objects of *cls*, oldest first.
+        """Return the names of the objects of *cls*, oldest first, and at most *count* of them.
 
-        For the next page, pass the last name as *after*. *timeout* and request failures are as for `invoke`.
+        For the next page, pass the last name as *after*. Without *count*, each thousand names take one call. *timeout*
+        and request failures are as for `invoke`.
         """
-        call = call_of_all(cls, self, "", NAMES, (after, count))
-        return self.together(call, timeout=timeout)[0]  # type: ignore[no-any-return]
+        names: list[str] = []
+        while (wanted := next_page_size(len(names), count)) > 0:
+            call = call_of_all(cls, self, "", NAMES, (names[-1] if names else after, wanted))
+            [page] = self.together(call, timeout=timeout)
+            names += page
+            if len(page) < wanted:
+                break
+        return names
 
     def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
         """Delete an object returned by `open`, and return whether it existed.

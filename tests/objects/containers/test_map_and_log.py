@@ -71,6 +71,16 @@ def test_each_entry_is_a_row(replica_of: Callable[..., Any]) -> None:
         shop.oldest()
 
 
+@pytest.mark.parametrize("count", [1000, 1001])
+def test_all_objects_are_listed_unless_a_count_is_given(quorate_cluster, monkeypatch, count):
+    names = [str(number) for number in range(count)]
+    for part in (names[:500], names[500:]):
+        quorate_cluster.together(*(quorate.call(quorate_cluster.open(quorate.Counter, name).add) for name in part))
+    assert quorate_cluster.names(quorate.Counter) == names
+    monkeypatch.setattr("quorate.objects.containers.names.NAMES_MAX", 300)
+    assert quorate_cluster.names(quorate.Counter, count=1000) == names[:1000]
+
+
 def test_objects_can_be_listed_and_deleted(replica_of: Callable[..., Any]) -> None:
     replica = replica_of(Shop)
     for name in "cab":
