@@ -38,6 +38,7 @@ from quorate.client.timeouts import INVOKE_SECONDS as INVOKE_SECONDS
 from quorate.client.timeouts import WithDefault, seconds_to_send, timeout_of
 from quorate.client.waiting import ClientLimits, Operation, Receiver, Waiting, bytes_of, deadline_after
 from quorate.config import ClusterConfiguration
+from quorate.contract.idempotency_key import refuse_key
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, ClusterReplaced, MalformedMessage, RequestRefused, RequestTimeout
 from quorate.errors import ClusterUnreachable as ClusterUnreachable
@@ -150,6 +151,7 @@ class AsyncClient:
 
     async def invoke(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """Execute *operation* on a service of bytes and return its result. See `submit` for *timeout* and errors."""
+        refuse_key()
         return await self.submit(operation, seconds_to_send(timeout))
 
     async def query(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:

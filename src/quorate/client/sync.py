@@ -24,6 +24,7 @@ from quorate.client.tails import Tail
 from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, seconds_to_send, timeout_of
 from quorate.client.waiting import CLOSED, ClientLimits, Operation, bytes_of
 from quorate.client.watches import Watch
+from quorate.contract.idempotency_key import refuse_key
 from quorate.errors import RequestFailed
 from quorate.host.service_import import connecting
 from quorate.host.thread_bridge import real_reentrant_lock, refuse_at_exit
@@ -66,8 +67,9 @@ class Client:
         """Execute *operation* on a service of bytes, and return its result.
 
         *timeout* is in seconds; None waits for ever. Raises a `RequestFailed`, whose class says whether a retry is
-        safe, or TypeError if *operation* is not bytes.
+        safe, or TypeError if *operation* is not bytes, or in a `quorate.once` block.
         """
+        refuse_key()
         return self._submit(bytes_of(operation), False, seconds_to_send(timeout))
 
     def query(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:

@@ -487,3 +487,9 @@ def test_key_reused_says_what_became_of_the_earlier_call(quorate_cluster, amount
         add(quorate_cluster, "k", 2)
     assert "new key" not in str(caught.value)
     assert not hasattr(caught.value, "__notes__")
+
+
+def test_an_operation_of_bytes_refuses_a_key_that_it_would_ignore(quorate_cluster):
+    with quorate.once("add-1"), pytest.raises(TypeError, match="only for replicated classes"):
+        quorate_cluster.invoke(ADD)
+    assert quorate_cluster.names(quorate.Counter) == []

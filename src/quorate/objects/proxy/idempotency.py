@@ -5,12 +5,12 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from contextvars import ContextVar
 from datetime import timedelta
 from typing import Annotated, Final
 
 import msgspec
 
+from quorate.contract.idempotency_key import current_key
 from quorate.objects.coordination.deliveries import GIVE_BACK
 from quorate.objects.coordination.lock_queues import WAIT
 from quorate.objects.declaration.methods import Method
@@ -23,9 +23,6 @@ KEEP_SECONDS_MAX: Final = 30 * KEEP_SECONDS
 KEYED: Final = encode_plain([("", "", "*once", None)])[:-1]
 """The bytes before a `Keyed`. Together they are a call that older state formats refuse."""
 _LEASE_METHODS: Final = frozenset({"acquire", "renew", "release", "stand", "resign", "take", "done"})
-
-current_key: Final[ContextVar[tuple[str, int] | None]] = ContextVar("quorate.once", default=None)
-"""The key of the innermost `once` block, and its retention in seconds."""
 
 
 class Keyed(msgspec.Struct, array_like=True, forbid_unknown_fields=True, gc=False):

@@ -16,13 +16,14 @@ from typing import Any, Final, Generic, NamedTuple, NoReturn, ParamSpec, Protoco
 
 import msgspec
 
+from quorate.contract.idempotency_key import current_key
 from quorate.errors import KeyReused, MethodFailed
 from quorate.objects.coordination.deliveries import GIVE_BACK
 from quorate.objects.coordination.lock_queues import TICKET, WAIT
 from quorate.objects.declaration.builtin_methods import DELETE, EVERY, FIELDS, HIDDEN, OF_SERVICE
 from quorate.objects.declaration.classes import ClassInfo, class_info, with_their_fields
 from quorate.objects.declaration.methods import Method
-from quorate.objects.proxy.idempotency import current_key, key_for, with_key
+from quorate.objects.proxy.idempotency import key_for, with_key
 from quorate.objects.proxy.stubs import Stub
 from quorate.objects.validation.record_checks import limits_values
 from quorate.objects.values import codec

@@ -8,8 +8,9 @@ from typing import Any, Final, Literal
 
 import msgspec
 
+from quorate.contract.idempotency_key import current_key
 from quorate.objects.declaration.methods import Method
-from quorate.objects.proxy.idempotency import current_key, key_for, with_key
+from quorate.objects.proxy.idempotency import key_for, with_key
 from quorate.objects.values.hints import ANY
 from quorate.objects.values.scopes import Scope
 from quorate.objects.values.typed import UNHANDLED, Compiler, TypedCodec
