@@ -110,7 +110,7 @@ def _print_classes(classes: list[dict[str, Any]], as_json: bool) -> None:
 @json_option
 @passphrase_option
 def show(directory: Path, kind: str, name: str, timeout: float, as_json: bool, **page: str | int | None) -> None:
-    """Show the stored fields of an object, and its waiting timers. This needs an administrator's key.
+    """Show the stored fields of an object, and its waiting timers. This needs an administrator's or an auditor's key.
 
     \b
     Example:  quorate objects show shop Event concert --field bookings --limit 100

@@ -76,7 +76,7 @@ def _options(command: Callable[..., None]) -> Callable[..., None]:
             "--tls-ca", type=click.Path(path_type=Path), help="The server's certificate authority.  [the system's]"
         ),
         click.option("--skip-unsupported", "may_skip", is_flag=True, help="Skip and list unsupported data."),
-        click.option("--replace", "may_replace", is_flag=True, help="Overwrite existing data."),
+        click.option("--replace", "may_replace", is_flag=True, help="Overwrite existing data of the same name."),
         directory_argument,
     ):
         command = option(command)

@@ -26,8 +26,8 @@ def reset_time(directory: Path, timeout: float, as_json: bool) -> None:
 
     DIRECTORY is the cluster's folder, or an administrator's. Correct the clocks first.
 
-    Leases, timers and keys that expire keep their remaining time. Fencing tokens never go back. Timestamps that your
-    application has stored stay as they are.
+    Leases, timers and keys that expire keep their remaining time, so those of EXPIREAT and `call_at` end early. Fencing
+    tokens never go back. Timestamps that your application has stored stay as they are.
 
     \b
     Example:  quorate reset-time quorate-data
