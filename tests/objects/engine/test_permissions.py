@@ -158,9 +158,10 @@ def members(request):
     return [cluster.client(name, owner=name) for name in ("oslo", "riga")]
 
 
-@pytest.mark.parametrize(("cls", "state_format", "is_refused"), [(Jobs, 6, True), (Jobs, 5, False), (Chores, 6, False)])
-def test_nobody_gives_back_a_delivery_of_a_queue_with_its_own_rules(members, cls, state_format, is_refused):
+@pytest.mark.parametrize(("cls", "state_format"), [(Jobs, 7), (Jobs, 6), (Jobs, 5), (Chores, 7)])
+def test_nobody_gives_back_a_delivery_of_a_queue_with_its_own_rules(members, cls, state_format):
     oslo, riga = members
+    is_refused = cls is Jobs and state_format >= (6 if oslo.clock.service.authority.is_multi_party else 7)
     oslo.clock.state_format, jobs = state_format, oslo.open(cls, "j")
     jobs.put("pay out")
     taken = jobs.take(100)
