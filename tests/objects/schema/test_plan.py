@@ -208,6 +208,7 @@ def test_a_migration_that_would_run_again_under_another_name_is_a_loss(bank_of):
     bank.switch(named("cents"))
     assert not bank.plan(named("cents") + "  # a comment").may_lose_values
     assert 'already run as "cents"' in bank.plan(named("to cents")).warnings[0]
+    assert bank.plan(named("cents and more") + "; self.euros += 1").may_lose_values
     assert not bank.plan(named("mills", 10)).may_lose_values
     bank.switch(named("mills", 10))
     assert bank.plan(named("to cents")).may_lose_values

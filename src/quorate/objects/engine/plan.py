@@ -191,12 +191,13 @@ class _Comparison:
                     yield _loss(f"{cls.__name__} in {self._title}.{name}", lost, [], target)
 
     def repetitions(self) -> Iterator[str]:
-        """Report migrations whose code has already run under another name."""
+        """Report migrations whose code has already run under another name, wholly or in part."""
         for new, old in product(self._running, self._earlier):
-            if new.target == old.target and new.name != old.name and new.without_names == old.without_names:
+            repeats = new.without_names == old.without_names or old.is_repeated_by(new.computation)
+            if new.target == old.target and new.name != old.name and repeats:
                 yield (
                     f'{self._title}.{name_of_migration(new.target)} has already run as "{old.name}", and would run '
-                    f'again as "{new.name}": if that is not meant, give it its old name'
+                    f'again as "{new.name}": if that is not meant, give it its old name, or remove the old code'
                 )
 
     def _unread(self, fields: list[str], target: str) -> list[str]:

@@ -110,6 +110,10 @@ class Migration(msgspec.Struct, array_like=True):
     step: int = 0
     """Number of annotation changes up to the version that runs the migration (`conversions.Stage`)."""
 
+    def is_repeated_by(self, computation: list[str]) -> bool:
+        """Whether a migration with that computation probably does again what this one did."""
+        return bool(self.computation) and set(self.computation) <= set(computation)
+
 
 class History(msgspec.Struct, array_like=True):
     """The version history of one class."""
@@ -356,7 +360,7 @@ def _repetition(last: Migration, history: History, info: ClassInfo) -> list[str]
         return []
     if last.name == digest_of_code(info.upgrades[target]) and last.code == info.code_of_migrations[target]:
         return [_NAMED_LATE.format(title=title, name=last.name)]
-    if not _has_label(info, target) and last.computation and set(last.computation) <= set(info.computations[target]):
+    if not _has_label(info, target) and last.is_repeated_by(info.computations[target]):
         return [_UNCLEAR.format(change=f"{title} has changed, and still computes what it did", name=last.name)]
     return []
 
