@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from quorate import once
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.keys import KeyPair
 from quorate.client.aio import AsyncClient, ClusterUnreachable
@@ -49,6 +50,17 @@ def test_an_operation_has_the_result_that_the_replicas_vouch_for(fake_cluster: A
         async with fake_cluster() as cluster, connect(cluster.path) as client:
             assert await client.invoke(b"a") == b"done a"
             assert await client.submit(b"") == b"done "
+
+    run(scenario())
+
+
+def test_only_a_read_of_bytes_may_ignore_an_idempotency_key(fake_cluster: Any, run: Any) -> None:
+    async def scenario() -> None:
+        async with fake_cluster() as cluster, connect(cluster.path) as client:
+            with once("a"):
+                assert await client.query(b"a")
+                with pytest.raises(TypeError, match="only for replicated classes"):
+                    client.submit(b"a")
 
     run(scenario())
 

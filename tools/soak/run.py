@@ -232,9 +232,7 @@ def main() -> int:
         problems = [f"{type(error).__name__}: {error}"]
     for data in () if problems else ("cluster", "fresh", "copy", "backups"):
         shutil.rmtree(folder / data)
-    print(
-        f"the plots (usage.html) and the logs are in {folder}", *problems, "BROKEN" if problems else "clean", sep="\n"
-    )
+    print(f"the plots and the logs are in {folder}", *problems, "NOT CLEAN" if problems else "clean", sep="\n")
     return bool(problems)
 
 

@@ -132,8 +132,11 @@ class AsyncClient:
         operation acknowledged before it was submitted. The client falls back to ordering if the replicas find that the
         operation writes, if their answers differ, or while ordering is faster.
 
-        Raises TypeError if the operation is not bytes. A bytearray or a memoryview is copied.
+        Raises TypeError if the operation is not bytes, or may write in a `quorate.once` block. A bytearray or a
+        memoryview is copied.
         """
+        if not only_reads:
+            refuse_key()
         future: asyncio.Future[bytes] = self._loop.create_future()
         path = self._queries if only_reads and self._asks_directly else self._coalescer
         if not path.put(operation, future, timeout):
@@ -151,7 +154,6 @@ class AsyncClient:
 
     async def invoke(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """Execute *operation* on a service of bytes and return its result. See `submit` for *timeout* and errors."""
-        refuse_key()
         return await self.submit(operation, seconds_to_send(timeout))
 
     async def query(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
@@ -288,7 +290,9 @@ class AsyncClient:
 
     async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """Execute an encoded operation on replicated objects, and return the encoded answer."""
-        return await self.submit(operation, seconds_to_send(timeout), only_reads=only_reads)
+        answer: asyncio.Future[bytes] = self._loop.create_future()
+        self.submit_all([(operation, only_reads, answer)], seconds_to_send(timeout))  # it carries its idempotency key
+        return await answer
 
     async def inspect(self, replica_id: int, timeout: float = INSPECT_SECONDS) -> dict[str, object]:
         """Return one replica's own status report. Raises RequestTimeout, or RequestRefused for an unknown id."""

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.client.timeouts import seconds_to_send, timeout_of
 from quorate.client.waiting import Operation, bytes_of
+from quorate.contract.idempotency_key import refuse_key
 from quorate.errors import NoReceipt
 from quorate.proofs.receipt import Receipt
 
@@ -22,6 +23,7 @@ async def perform(
 ) -> tuple[Any, Receipt]:
     """Execute *what*, and return its result and receipt. See `AsyncClient.with_receipt`."""
     if isinstance(what, Operation | str):
+        refuse_key()
         return await invoke(bytes_of(what), seconds_to_send(timeout))
     from quorate.objects.proxy.opened import Pending, results_of, written  # it is large, and gateways never use it
 

@@ -231,7 +231,9 @@ def test_a_version_in_force_keeps_its_rights(bank_of):
     bank.state_format = features.GUARDED_CALLS
     bank.restart()
     assert bank["a"].act() == os.environ["PATH"]
-    assert "cannot use their machine" in bank.plan(source + "  # edited", HEAD).changes[-1]
+    *_, watches, methods = bank.plan(source + "  # edited", HEAD).changes
+    assert "a watch leaves out" in watches
+    assert "cannot use their machine" in methods
     bank.switch(source + "  # edited", HEAD)
     with pytest.raises((RuntimeError, TypeError)):
         bank["a"].act()

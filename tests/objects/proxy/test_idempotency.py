@@ -489,7 +489,8 @@ def test_key_reused_says_what_became_of_the_earlier_call(quorate_cluster, amount
     assert not hasattr(caught.value, "__notes__")
 
 
-def test_an_operation_of_bytes_refuses_a_key_that_it_would_ignore(quorate_cluster):
+@pytest.mark.parametrize("method", ["invoke", "with_receipt"])
+def test_an_operation_of_bytes_refuses_a_key_that_it_would_ignore(quorate_cluster, method):
     with quorate.once("add-1"), pytest.raises(TypeError, match="only for replicated classes"):
-        quorate_cluster.invoke(ADD)
+        getattr(quorate_cluster, method)(ADD)
     assert quorate_cluster.names(quorate.Counter) == []

@@ -111,6 +111,8 @@ def _new_rules(before: Catalogue, after: Catalogue, infos: Iterable[ClassInfo]) 
         changes.append("clocks and `random` give agreed values in methods from this version on, and entropy is refused")
     elif before.version_format < features.SEPARATE_DRAWS <= after.version_format:
         changes.append("`random` no longer shares its numbers with `quorate.random()` from this version on")
+    if before.version_format < features.HIDDEN_FIELDS <= after.version_format:
+        changes.append("a watch leaves out the fields that begin with `_` from this version on")
     if before.version_format < features.GUARDED_CALLS <= after.version_format:
         changes.append("methods cannot use their machine, or change a module's variable, from this version on")
     is_hiding_new = before.version_format < features.EXCLUDED_FIELDS <= after.version_format
