@@ -115,6 +115,7 @@ class Classes(Service):
         async def run_jobs(client: AsyncClient) -> None:
             nonlocal cursor, last_job
             jobs = client.open(Jobs, "main", timeout=SECONDS)
+            cursor = cursor or await quorate.aio(jobs.end_of_done)()  # None expires once the log is trimmed
             counts = client.watch(quorate.call(jobs.count), timeout=SECONDS)
             before = await anext(counts)
             await client.together(*(quorate.call(jobs.submit) for _ in range(_ITEMS)), timeout=SECONDS)

@@ -64,5 +64,9 @@ class Jobs:
         return self.made
 
     @quorate.reads
+    def end_of_done(self) -> quorate.Cursor:
+        return self.done.cursor()
+
+    @quorate.reads
     def done_since(self, cursor: quorate.Cursor | None) -> tuple[list[int], quorate.Cursor]:
         return self.done.since(cursor)
