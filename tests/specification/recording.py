@@ -14,7 +14,7 @@ from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
 from quorate.lab.sim.checkers import Attempt
 from quorate.lab.sim.nodes import ReplicaNode
-from quorate.lab.sim.plan import Plan
+from quorate.lab.sim.plan import MemoryRot, Plan
 from quorate.lab.sim.stuck_calls import MemoryAttempts
 from quorate.lab.sim.world import EVENTS_MAX, World
 from quorate.messages.codec import decode, decode_envelope
@@ -127,7 +127,7 @@ class Recording:
         self.events: list[Event] = []
         self.world = World(plan, self, events_max)
         self._disks = [node.disk for node in self.world.replicas]
-        self._were_faulty: set[int] = set()
+        self._were_faulty = {fault.replica for fault in plan.faults if isinstance(fault, MemoryRot)}
         self._has_written: dict[tuple[int, int], bool] = {}
         """By replica and sequence number, for the batch that ran last there."""
         judge = self.world.judge
@@ -144,7 +144,7 @@ class Recording:
 
     @property
     def liars(self) -> set[int]:
-        """The replicas that lied or lost their votes at any time. The specification knows no recovery."""
+        """The replicas that lied, rotted or lost their votes at any time. The specification knows no recovery."""
         nodes = zip(self.world.replicas, self._disks, strict=True)
         return self._were_faulty | {
             node.address for node, disk in nodes if not node.is_correct or node.disk is not disk

@@ -77,6 +77,12 @@ def test_seeds_that_failed_in_a_campaign(seed: int, profile: str) -> None:
     survives(seed, profile, 4, defaults=False)
 
 
+@pytest.mark.long
+def test_a_replica_whose_memory_rots_is_not_held_to_the_specification() -> None:
+    """A swap fails only there, so it alone says that its state has not changed."""
+    survives(911722609120, "rot", 7)
+
+
 @pytest.mark.parametrize("profile", ["traitors", "churn", "everything"])
 @pytest.mark.parametrize("seed", long_except(range(2), [0]))
 def test_seven_replicas(profile: str, seed: int) -> None:
