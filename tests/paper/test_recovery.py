@@ -214,6 +214,18 @@ def test_rec_3_a_crash_in_the_middle_begins_again() -> None:
     assert {total_of(service) for service in group.services} == {11}
 
 
+def test_nv_5_a_request_that_came_too_soon_is_ordered_again_after_a_view_change() -> None:
+    """The NEW-VIEW has the batch in which it was passed over, and that batch is not executed again."""
+    group, _ = lively(Settings(checkpoint_interval=32, recovery_pause_ms=5000), 7)
+    lose_votes(group, 2)
+    await_recovery(group, 2)
+    lose_votes(group, 2)
+    group.advance(500)
+    group.stopped.add(0)
+    await_recovery(group, 2)
+    assert group.core(1).view == 1
+
+
 def test_rec_3_again_with_a_clock_that_was_set_back() -> None:
     """The counter of an earlier recovery, of which nothing was kept, is told by the table."""
     group, _ = lively()
