@@ -116,8 +116,8 @@ def connect_and_wait(folder):
     cluster.open(quorate.Counter, "opens a session").add()
     print("connected", flush=True)
     input()
-    timeouts = iter([0.3])  # the first try need not wait for 30 seconds
-    cluster.ask = lambda operation, only_reads: cluster.invoke(operation, next(timeouts, 30))
+    ask, timeouts = cluster.ask, iter([0.3])  # the first try need not wait for 30 seconds
+    cluster.ask = lambda operation, only_reads: ask(operation, only_reads, next(timeouts, 30))
     return cluster
 
 quorate.connect_sync = connect_and_wait
