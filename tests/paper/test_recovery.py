@@ -215,7 +215,8 @@ def test_rec_3_a_crash_in_the_middle_begins_again() -> None:
 
 
 def test_nv_5_a_request_that_came_too_soon_is_ordered_again_after_a_view_change() -> None:
-    """The NEW-VIEW has the batch in which it was passed over, and that batch is not executed again."""
+    """A second recovery request within the pause is ordered, but has no effect (REC-1). The NEW-VIEW repeats its batch,
+    which does not run again. So the new primary has to propose the request in a new batch."""
     group, _ = lively(Settings(checkpoint_interval=32, recovery_pause_ms=5000), 7)
     lose_votes(group, 2)
     await_recovery(group, 2)

@@ -105,10 +105,12 @@ impl Replica {
     /// `normal_case.accept` of a backup: the slot is pre-prepared, and PREPARE is sent (PP-5).
     fn accept(&mut self, py: Python<'_>, number: u64, batch: &Arc<Batch>, frame: Bytes) -> PyResult<()> {
         self.record_pre_prepare(py, number, batch, frame)?;
-        for request in &batch.requests {
-            self.state.waiting.mark_ordered(request);
+        if number > self.state.last_executed {
+            for request in &batch.requests {
+                self.state.waiting.mark_ordered(request);
+            }
+            self.state.waiting_is_changed = true;
         }
-        self.state.waiting_is_changed = true;
         self.send_prepare(number, batch.digest);
         Ok(())
     }

@@ -293,7 +293,6 @@ def reconsider(core: Core, slot: Slot) -> None:
     core.parked.discard(slot.sequence_number)
     core.missing.pop(batch.digest, None)
     accept(core, slot, batch, parked.frame)
-    mark_ordered(core, batch)
     watch.accepted(core, slot, batch, parked.since, is_vouched)
     if not is_vouched and slot.sequence_number > core.last_executed:
         wait_for_execution(core, batch)
@@ -302,14 +301,12 @@ def reconsider(core: Core, slot: Slot) -> None:
 def accept(core: Core, slot: Slot, batch: OpenBatch, frame: bytes) -> None:
     """PP-5: pre-prepare the slot and send PREPARE. The primary sends one only with early proposals (EARLY-1)."""
     record_pre_prepare(core, slot, batch, frame)
+    # NV-5: an executed batch does not run again, so a request of it that still waits needs a new sequence number.
+    if slot.sequence_number > core.last_executed:
+        for request in batch.requests:
+            core.waiting.mark_ordered(request)
     if core.settings.early_proposals or not core.is_primary:
         send_prepare(core, slot)
-
-
-def mark_ordered(core: Core, batch: OpenBatch) -> None:
-    """Keep a batch's requests from being proposed again in this view."""
-    for request in batch.requests:
-        core.waiting.mark_ordered(request)
 
 
 def send_prepare(core: Core, slot: Slot) -> None:
@@ -402,9 +399,6 @@ def accept_chosen(core: Core, slot: Slot) -> None:
         core.missing.setdefault(slot.digest, 0)
         return
     accept(core, slot, batch, b"")
-    # A request that an executed batch has passed over, as REC-1 does, may wait again and needs a new number.
-    if slot.sequence_number > core.last_executed:
-        mark_ordered(core, batch)
 
 
 def become_prepared(core: Core, slot: Slot) -> None:

@@ -79,7 +79,7 @@ def test_seeds_that_failed_in_a_campaign(seed: int, profile: str) -> None:
 
 @pytest.mark.long
 def test_a_replica_whose_memory_rots_is_not_held_to_the_specification() -> None:
-    """A swap fails only there, so it alone says that its state has not changed."""
+    """Corrupt memory makes a compare-and-swap fail at one replica, which then reports a batch without writes."""
     survives(911722609120, "rot", 7)
 
 
