@@ -11,8 +11,7 @@ from quorate.files.protocol.limits import GROUPS_MAX
 _ENDING_SIGNALS: Final = sum(1 << (number - 1) for number in (SIGINT, SIGQUIT, SIGKILL, SIGTERM))
 """Mask of the termination signals.
 
-Other fatal signals appear as SIGKILL. SIGHUP is excluded, because a program that handles it usually continues, and
-would repeat its call.
+Other fatal signals appear as SIGKILL. SIGHUP is excluded, because a program that handles it usually continues.
 """
 _PF_SIGNALED: Final = 0x400
 
@@ -22,13 +21,14 @@ def groups_of(pid: int) -> tuple[int, ...]:
     return tuple(map(int, _status(pid).get(b"Groups", b"").split()[:GROUPS_MAX]))
 
 
-def is_asked_to_end(pid: int) -> bool | None:
+def is_asked_to_end(pid: int, *, even_if_handled: bool) -> bool | None:
     """Whether the thread has a termination signal pending, or None if the thread is not visible."""
     status = _status(pid)
     if not status:
         return None
-    own, shared, blocked = (int(status[name], 16) for name in (b"SigPnd", b"ShdPnd", b"SigBlk"))
-    return bool((own | shared) & ~blocked & _ENDING_SIGNALS)
+    own, shared, blocked, handled = (int(status[name], 16) for name in (b"SigPnd", b"ShdPnd", b"SigBlk", b"SigCgt"))
+    pending = (own | shared) & ~blocked & _ENDING_SIGNALS
+    return bool(pending if even_if_handled else pending & ~handled)
 
 
 def was_killed(pid: int) -> bool:

@@ -2,6 +2,7 @@
 
 The kernel cannot kill a process once the mount has read its request. But programs do not expect EINTR from a disk, and
 would repeat a change that is still in flight. So only a termination signal interrupts a request, and only a slow one.
+If the program handles the signal, it may go on, so then only a query is interrupted.
 """
 
 from __future__ import annotations
@@ -185,7 +186,7 @@ class Server:
             return True
         if not job.is_interrupted:
             return self._kernel.is_abandoned(pid)
-        is_asked = programs.is_asked_to_end(pid)
+        is_asked = programs.is_asked_to_end(pid, even_if_handled=job.is_only_asking)
         return job.is_only_asking if is_asked is None else is_asked  # the program may repeat the call
 
     def _reply(self, request: wire.Request, outcome: bytes | int) -> None:
