@@ -139,7 +139,7 @@ def test_a_listing_neither_repeats_nor_skips_names_that_stay(machine):
 
 
 def test_a_key_with_prefixes_reaches_only_its_volumes(machine):
-    limited = {"prefixes": (b"team",), "is_administrator": False}
+    limited = {"prefixes": (b"team-",), "is_administrator": False}
     machine.run(op.SetVolume(b"team-a", 1 << 20, 10))
     outside, root = machine.create(), machine.run(op.GetRoot(b"team-a"), **limited).inode
 

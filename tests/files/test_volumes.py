@@ -63,7 +63,7 @@ def test_a_removed_volume_is_unreachable_at_once_and_its_name_is_free(machine):
     assert machine.refusal(REMOVE) == "ENOENT"
     new = machine.create(directory=add_volume(machine))
     for operation in (op.Read(file), op.Create(root, b"late")):
-        assert machine.refusal(operation) == machine.refusal(operation, prefixes=(b"ph",)) == "ESTALE"
+        assert machine.refusal(operation) == machine.refusal(operation, prefixes=(b"photos",)) == "ESTALE"
     machine.wait(1)
     assert machine.run(op.GetSpace(new)).files_used == 2
 
@@ -117,3 +117,23 @@ def test_a_lease_lists_its_own_claims_in_pages(machine):
     assert ([lock.lease for lock in last.claims[0].locks], last.next) == ([own], None)
     assert machine.run(op.ListClaims(own), prefixes=(b"other",)).claims == []
     assert [(one.number, one.client) for one in machine.run(op.ListLeases()).leases] == [(own, b"a" * 32)]
+
+
+@pytest.mark.parametrize(
+    ("prefixes", "names"),
+    [
+        ([b"photos"], [b"photos"]),
+        ([b"photos-"], [b"photos-2", b"photos-20"]),
+        ([b"photos-2", b"photos:"], [b"photos-2", b"photos:old"]),
+        ([b"photo"], []),
+    ],
+)
+def test_a_prefix_is_a_whole_name_unless_it_ends_in_punctuation(machine, prefixes, names):
+    volumes = [b"photos", b"photos-2", b"photos-20", b"photos:old", b"photoshop"]
+    for name in volumes:
+        machine.run(op.SetVolume(name, 1 << 20, 10))
+        root, is_open = machine.run(op.GetRoot(name)).inode, name in names
+        assert machine.refusal(op.GetRoot(name), prefixes=tuple(prefixes)) == (None if is_open else "EACCES")
+        assert machine.refusal(op.Create(root, b"a"), prefixes=tuple(prefixes)) == (None if is_open else "ESTALE")
+    assert machine.run(op.ListVolumes(), prefixes=tuple(prefixes)).names == names
+    assert machine.run(op.ListVolumes(), prefixes=(b"photo",), state_format=6).names == volumes

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate import features
 from quorate.contract.authority import Authority
 from quorate.core.ports import Context
 from quorate.files.engine.inodes import INODES, Inode
@@ -37,8 +38,16 @@ class OperationContext:
         return self.context.time * 1000
 
     def may_use(self, volume: bytes) -> bool:
-        """Whether the client's prefixes allow access to the named volume."""
-        return not self.context.prefixes or volume.startswith(self.context.prefixes)
+        """Whether the client's prefixes allow access to the named volume.
+
+        A prefix that ends in a letter or a digit is a whole name, so that `user1` does not open the volume `user10`.
+        """
+        prefixes = self.context.prefixes
+        if not prefixes or volume in prefixes:
+            return True
+        if self.context.state_format >= features.WHOLE_VOLUME_NAMES:
+            prefixes = tuple(prefix for prefix in prefixes if not prefix[-1:].isalnum())
+        return volume.startswith(prefixes)
 
     def inode(self, number: int) -> Inode:
         """Return an inode by number. Fails with ESTALE if it is missing or outside the client's volumes."""
