@@ -184,17 +184,11 @@ class AsyncClient:
         timeout: float | None = INVOKE_SECONDS,
     ) -> list[str]:
         """Return the names of the objects of *cls*, oldest first. See `Client.names` for *after* and *count*."""
-        from quorate.objects.containers.names import next_page_size
-        from quorate.objects.declaration.builtin_methods import NAMES
-        from quorate.objects.proxy.opened import call_of_all
+        from quorate.objects.proxy.opened import calls_for_names
 
         names: list[str] = []
-        while (wanted := next_page_size(len(names), count)) > 0:
-            call = call_of_all(cls, self, "", NAMES, (names[-1] if names else after, wanted))
-            [page] = await self.together(call, timeout=timeout)
-            names += page
-            if len(page) < wanted:
-                break
+        for call in calls_for_names(cls, self, names, after, count):
+            names += (await self.together(call, timeout=timeout))[0]
         return names
 
     async def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:

@@ -29,9 +29,7 @@ from quorate.errors import RequestFailed
 from quorate.host.service_import import connecting
 from quorate.host.thread_bridge import real_reentrant_lock, refuse_at_exit
 from quorate.objects.containers import Cursor
-from quorate.objects.containers.names import next_page_size
-from quorate.objects.declaration.builtin_methods import NAMES
-from quorate.objects.proxy.opened import Pending, call_of_all, deletion, open_object, perform
+from quorate.objects.proxy.opened import Pending, calls_for_names, deletion, open_object, perform
 from quorate.proofs.receipt import Receipt
 
 _Class = TypeVar("_Class")
@@ -104,12 +102,8 @@ class Client:
         and request failures are as for `invoke`.
         """
         names: list[str] = []
-        while (wanted := next_page_size(len(names), count)) > 0:
-            call = call_of_all(cls, self, "", NAMES, (names[-1] if names else after, wanted))
-            [page] = self.together(call, timeout=timeout)
-            names += page
-            if len(page) < wanted:
-                break
+        for call in calls_for_names(cls, self, names, after, count):
+            names += self.together(call, timeout=timeout)[0]
         return names
 
     def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:

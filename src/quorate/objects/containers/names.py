@@ -12,16 +12,10 @@ from quorate.objects.values.scopes import Scope
 
 NAMES_MAX: Final = 10_000
 """Maximum number of names per listing."""
-_PAGE: Final = 1000
 _DELETED_MAX: Final = 2 * NAMES_MAX
 """Number of deleted names whose position is remembered, so that a listing can resume after one."""
 _DELETIONS: Final = b"\0deletions"
 _CONTENTS: Final = Contents("the names", type_of(str), ANY, Scope())
-
-
-def next_page_size(received: int, count: int | None) -> int:
-    """How many names a client asks for next, if it wants *count* of them, or all."""
-    return _PAGE if count is None else min(count - received, NAMES_MAX)
 
 
 class Names:

@@ -18,9 +18,10 @@ import msgspec
 
 from quorate.contract.idempotency_key import current_key
 from quorate.errors import KeyReused, MethodFailed
+from quorate.objects.containers.names import NAMES_MAX
 from quorate.objects.coordination.deliveries import GIVE_BACK
 from quorate.objects.coordination.lock_queues import TICKET, WAIT
-from quorate.objects.declaration.builtin_methods import DELETE, EVERY, FIELDS, HIDDEN, OF_SERVICE
+from quorate.objects.declaration.builtin_methods import DELETE, EVERY, FIELDS, HIDDEN, NAMES, OF_SERVICE
 from quorate.objects.declaration.classes import ClassInfo, class_info, with_their_fields
 from quorate.objects.declaration.methods import Method
 from quorate.objects.proxy.idempotency import key_for, with_key
@@ -48,6 +49,7 @@ _Parameters = ParamSpec("_Parameters")
 _Result = TypeVar("_Result")
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
+_NAMES_PER_CALL: Final = 1000
 _OPENED: Final = "__quorate_opened__"
 _ASK_LATER: Final = "__quorate_ask_later__"
 _WATCHED_AS: Final = "__quorate_watched_as__"
@@ -228,6 +230,17 @@ def call_of_all(cls: type[Any], cluster: Cluster, name: str, call: str, argument
     """Build a built-in call common to all classes (`objects.declaration.classes.EVERY`)."""
     info = class_info(get_origin(cls) or cls)
     return _Opened(cluster, info, name, info.scope).call(EVERY[call], arguments, {})
+
+
+def calls_for_names(
+    cls: type[Any], cluster: Cluster, names: list[str], after: str | None, count: int | None
+) -> Iterator[Pending[list[str]]]:
+    """Yield a call for each page of a listing of objects. The caller appends each call's result to *names*."""
+    expected = 0
+    while len(names) == expected and (count is None or expected < count):  # a short page is the last
+        size = _NAMES_PER_CALL if count is None else min(count - expected, NAMES_MAX)
+        yield call_of_all(cls, cluster, "", NAMES, (names[-1] if names else after, size))
+        expected += size
 
 
 def call_of_service(cluster: Cluster, name: str, arguments: tuple[Any, ...]) -> Pending[Any]:
