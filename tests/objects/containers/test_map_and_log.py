@@ -77,7 +77,8 @@ def test_all_objects_are_listed_unless_a_count_is_given(quorate_cluster, monkeyp
     for part in (names[:500], names[500:]):
         quorate_cluster.together(*(quorate.call(quorate_cluster.open(quorate.Counter, name).add) for name in part))
     assert quorate_cluster.names(quorate.Counter) == names
-    monkeypatch.setattr("quorate.objects.containers.names.NAMES_MAX", 300)
+    for module in ("containers.names", "proxy.opened"):  # the replicas, and the client
+        monkeypatch.setattr(f"quorate.objects.{module}.NAMES_MAX", 300)
     assert quorate_cluster.names(quorate.Counter, count=1000) == names[:1000]
 
 
