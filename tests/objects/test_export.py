@@ -138,7 +138,8 @@ def test_a_local_cluster_gives_receipts_that_verify(quorate_cluster):
     assert (total, proven.result, proven.client, proven.time) == (5, "5", bob.caller, bob.now)
     with pytest.raises(KeyError) as caught:
         bob.with_receipt([quorate.call(bob.open(Book, "b").drop, 1)])
-    assert quorate.verify_receipt(caught.value.quorate_receipt.to_bytes(), fingerprint=bob.fingerprint).has_failed
+    failed = caught.value.quorate_receipt.to_bytes()
+    assert quorate.verify_receipt(failed, fingerprint=bob.fingerprint, allow_failed=True).has_failed
 
 
 def test_a_local_cluster_has_the_rest_of_a_client(quorate_cluster):

@@ -76,7 +76,7 @@ def test_a_file_write_with_a_token_proves_nothing():
     cluster = replace(FIRST, service="quorate.files")
     plain, with_token = (file_calls.encode_call(file_calls.Call(Write(2, 0, b"900"), token=one)) for one in (b"", b"t"))
     data = receipt_of(cluster, plain)
-    assert verify(data, cluster).operation == by_the_other(data, cluster)[0] == plain
+    assert verify(data, cluster, allow_failed=True).operation == by_the_other(data, cluster)[0] == plain
     fields = json.loads(receipt_of(cluster, with_token))
     assert_refused(fields, cluster)
     assert_refused(fields | {"cluster": fields["cluster"] | {"service": "counter"}}, cluster)
@@ -270,6 +270,26 @@ def test_a_value_with_shared_parts_is_not_expanded_without_bound():
 def test_the_printed_fingerprint_vouches_for_receipts_from_before_and_after(present):
     for signing in HISTORY:
         assert quorate.verify_receipt(receipt_of(signing), fingerprint=oldest_fingerprint(present) + "\n").result == "5"
+
+
+@pytest.mark.parametrize(
+    ("service", "operation", "result"),
+    [
+        ("redis", redis_operation([b"INCR", b"paid"]), b"-ERR value is not an integer\r\n"),
+        ("quorate.files", file_calls.encode_call(file_calls.Call(Write(2, 0, b"900"))), b"\x1c"),
+        ("bank", encode_plain([("Account", "alice", "pay", [5])]), b"no answer"),
+    ],
+)
+def test_the_receipt_of_a_failed_call_is_refused_unless_asked_for(service, operation, result, tmp_path):
+    cluster, file, keys = replace(FIRST, service=service), tmp_path / "paid.json", tmp_path / "cluster.toml"
+    file.write_bytes(receipt_of(cluster, operation, result))
+    keys.write_text(render_configuration(cluster))
+    words = ["receipt", "verify", str(file), "--keys", str(keys), "--json"]
+    refused, accepted = (CliRunner().invoke(cli, words + more) for more in ([], ["--allow-failed"]))
+    assert (refused.exit_code, json.loads(refused.stdout)["valid"]) == (1, False)
+    assert (accepted.exit_code, json.loads(accepted.stdout)["has_failed"]) == (0, True)
+    with pytest.raises(quorate.InvalidProof, match="the call failed"):
+        quorate.verify_receipt(file, keys=keys)
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

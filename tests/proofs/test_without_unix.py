@@ -25,8 +25,8 @@ for module, names in {
 import quorate
 from quorate.cli.main import cli, main
 for service in sys.argv[1:]:
-    assert quorate.verify_receipt(service + ".json", keys=service + ".toml").sequence_number == 7
-    cli(["receipt", "verify", service + ".json", "--keys", service + ".toml"], standalone_mode=False)
+    assert quorate.verify_receipt(service + ".json", keys=service + ".toml", allow_failed=True).sequence_number == 7
+    cli(["receipt", "verify", service + ".json", "--keys", service + ".toml", "--allow-failed"], standalone_mode=False)
 sys.argv[1:] = ["status"]
 main()
 """

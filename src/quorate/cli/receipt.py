@@ -27,15 +27,17 @@ def receipt() -> None:
     \b
     Example:  quorate receipt verify bid.json --keys cluster.toml
 
-    Exit codes: 0 it is valid; 1 it is damaged, or not vouched for by these keys; 2 a file or an option is wrong.
+    Exit codes: 0 it is valid; 1 it is damaged, not vouched for by these keys, or its call failed; 2 a file or an option
+    is wrong.
     """
 
 
 @receipt.command()
 @click.argument("file", type=click.Path(path_type=Path))
 @trust_options
+@click.option("--allow-failed", is_flag=True, help="Also accept the receipt of a call that failed.")
 @json_option
-def verify(file: Path, keys: Path | None, fingerprint: str | None, as_json: bool) -> None:
+def verify(file: Path, keys: Path | None, fingerprint: str | None, allow_failed: bool, as_json: bool) -> None:
     """Check the receipt in FILE. Shows the call, its result and what the proof assumes.
 
     It needs no cluster, no private key and none of the service's code. Use --keys or --fingerprint to say whose
@@ -44,15 +46,16 @@ def verify(file: Path, keys: Path | None, fingerprint: str | None, as_json: bool
     \b
     Example:  quorate receipt verify bid.json --keys cluster.toml
 
-    Exit codes: 0 it is valid; 1 it is damaged, or not vouched for by these keys; 2 a file or an option is wrong.
+    Exit codes: 0 it is valid; 1 it is damaged, not vouched for by these keys, or its call failed; 2 a file or an option
+    is wrong.
     """
     anchor, trusted = chosen_anchor(keys, fingerprint)
     try:
-        proved = verification.verify(read_file(KIND, file), anchor)
+        proved = verification.verify(read_file(KIND, file), anchor, allow_failed=allow_failed)
     except InvalidProof as error:
         if as_json:
             print_json({"valid": False, "reason": str(error)})
-        raise InvalidProof(f"{file} is not valid: {error}") from None
+        raise InvalidProof(f"{file} is refused: {error}") from None
     if as_json:
         print_json({"valid": True, **msgspec.to_builtins(proved)})
         return

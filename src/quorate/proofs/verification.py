@@ -57,22 +57,24 @@ def verify_receipt(
     *,
     keys: str | os.PathLike[str] | None = None,
     fingerprint: str | None = None,
+    allow_failed: bool = False,
 ) -> VerifiedReceipt:
     """Verify a receipt offline, without the service's code, and return what it proves.
 
     *file* is the receipt's path, or its contents as bytes. Pass exactly one trust anchor: *keys*, a member's folder or
     `cluster.toml` from before or after any membership change, or a *fingerprint* that is no newer than the receipt.
 
-    Raises InvalidProof if the receipt is damaged, altered or from another cluster, and ConfigurationError if a file
-    cannot be read or the trust anchor is missing or malformed.
+    Raises InvalidProof if the receipt is damaged, altered or from another cluster, or if its call failed and
+    *allow_failed* is false. Raises ConfigurationError if a file cannot be read or the trust anchor is missing or
+    malformed.
 
     Example: `print(quorate.verify_receipt("bid.json", keys="cluster.toml").call)`
     """
     anchor = anchor_of(keys, fingerprint)
-    return verify(read_file(receipt.KIND, file), anchor)
+    return verify(read_file(receipt.KIND, file), anchor, allow_failed=allow_failed)
 
 
-def verify(data: bytes, anchor: Anchor) -> VerifiedReceipt:
+def verify(data: bytes, anchor: Anchor, *, allow_failed: bool = False) -> VerifiedReceipt:
     """Verify the receipt in *data* against *anchor*. Raises InvalidProof."""
     signing, claim = decode_file(receipt.KIND, data, receipt.Claim)
     trusted = trust(anchor, signing)
@@ -80,8 +82,16 @@ def verify(data: bytes, anchor: Anchor) -> VerifiedReceipt:
     operation = request.operations[0]  # EXEC-3: with one result, no other was executed
     if why := describe(trusted.service).why_unprovable(operation):
         raise InvalidProof(f"the receipt proves nothing, as {why}")
+    call, result, has_failed = describe_exchange(trusted.service, operation, claim.result)
+    if has_failed and not allow_failed:
+        raise InvalidProof(
+            f"the call failed: {call:.200} → {result:.200}. "
+            "To verify a failure, give --allow-failed, or allow_failed=True in Python"
+        )
     return VerifiedReceipt(
-        *describe_exchange(trusted.service, operation, claim.result),
+        call=call,
+        result=result,
+        has_failed=has_failed,
         operation=operation,
         answer=claim.result,
         client=request.client.hex(),

@@ -55,8 +55,8 @@ def test_calls_of_methods_also_while_a_replica_is_dead(start_cluster):
     cluster = start_cluster("--service", "till", with_redis=False).wait_until_up()
     till_class, keys = importlib.import_module("till").Till, cluster.directory
 
-    def proved(receipt):
-        return quorate.verify_receipt(receipt.to_bytes(), keys=keys)
+    def proved(receipt, **options):
+        return quorate.verify_receipt(receipt.to_bytes(), keys=keys, **options)
 
     with quorate.connect_sync(keys) as client:
         till = client.open(till_class, "a")
@@ -68,7 +68,7 @@ def test_calls_of_methods_also_while_a_replica_is_dead(start_cluster):
         assert text.encode() in proved(receipt).answer
         with pytest.raises(ValueError, match="negative") as raised:
             client.with_receipt(quorate.call(till.add, -1))
-        assert proved(raised.value.quorate_receipt).has_failed
+        assert proved(raised.value.quorate_receipt, allow_failed=True).has_failed
         with pytest.raises(TypeError, match=r"quorate\.call"):
             client.with_receipt(till.add)
 
