@@ -98,7 +98,7 @@ class Bank:
         self.back_up(random)
         self.restart()
         self.write(random)
-        assert json.loads(quorate(self.site, "reset-time", "c", "--json").stdout)["set_back_seconds"] > 3600
+        assert json.loads(quorate(self.site, "reset-time", "c", "--json", "--yes").stdout)["set_back_seconds"] > 3600
 
     def remove(self, random):
         random.choice(self.files()).unlink()

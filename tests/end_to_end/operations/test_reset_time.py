@@ -22,7 +22,9 @@ def test_the_time_is_set_back_and_stays_so_after_a_restart(start_cluster, helper
     doctor = helpers.quorate("doctor", directory)
     assert doctor.returncode == 1
     assert "quorate reset-time" in doctor.stdout
-    assert "was set back" in helpers.quorate("reset-time", directory).stdout
+    refused = helpers.quorate("reset-time", directory)
+    assert (refused.returncode, "seconds early" in refused.stderr) == (1, True)
+    assert "was set back" in helpers.quorate("reset-time", directory, "--yes").stdout
     assert cluster.redis().set("login", "bob", exat=int(time.time()) + HOUR)
     cluster.end()
 

@@ -111,7 +111,7 @@ class Increments(BaseWorkload):
             await self._machines.restart_with_clocks_at(clocks)
             await self.collect()
         reset = json.loads(
-            await self._machines.run("reset-time", self._cluster, f"--timeout={_TIMEOUT_SECONDS}", "--json")
+            await self._machines.run("reset-time", self._cluster, f"--timeout={_TIMEOUT_SECONDS}", "--json", "--yes")
         )
         if not reset["set_back_seconds"]:
             raise QuorateError("`quorate reset-time` has not noticed that the clocks were ahead")
