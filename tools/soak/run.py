@@ -181,7 +181,7 @@ class Soak:
         await self.back_up()
         copy, cluster = self.folder / "copy", self.folder / "cluster"
         options = ["--keys", cluster / CLIENTS[0], "--replicas", "1", "--port-base", str(free_ports(1)[0])]
-        await self.machines.run("restore", self.folder / "backups", copy, *options)
+        await self.machines.run("restore", self.folder / "backups", copy, *options, "--yes")
         await self.machines.start_copy(copy / name_of(0))
         async with quorate.connect(copy, wait_seconds=SERVED_SECONDS) as client:
             await self.tallies.check(self.service.caller(client), self.tallies.totals, "in the increments")

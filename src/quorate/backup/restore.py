@@ -36,7 +36,7 @@ from quorate.backup.installation import (
     write_storage,
 )
 from quorate.backup.replay import Executor, State, configuration_after
-from quorate.backup.revocations import note_revocations, revocations_known_to
+from quorate.backup.revocations import denials_known_to, note_revocations, revocations_known_to
 from quorate.backup.verification import Anchor, Summary, verify
 from quorate.config import ClusterConfiguration, Settings
 from quorate.contract.hooks import hooks_of
@@ -67,8 +67,13 @@ from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.durability import STORAGE_FOLDER
 from quorate.runtime.lifetime import MARKER_FILE, hold_folder
 from quorate.services.loading import load_service
+from quorate.services.registry import describe
 
 _FROZEN: Final = "\n# A private copy. Without this line its clock runs: keys expire, and timers fire.\nfrozen_at = {}\n"
+_UNKNOWN_RESTRICTIONS: Final = (
+    "revoked keys may be let in again, and denied rights come back: too few of the replicas' logs are here to tell "
+    "what was taken away after the backup. Afterwards check the keys that this command lists"
+)
 
 
 class Wanted(NamedTuple):
@@ -169,6 +174,7 @@ class Restorer:
         """Called with all that may be lost or wrong, before anything is written. It raises unless that is accepted."""
         self._doubts: list[str] = []
         self._revoked_later: set[bytes] = set()
+        self._denials: set[bytes] = set()
 
     def checks_lost_in(self, new: ClusterConfiguration) -> list[str]:
         """After `state`, name the stored classes that lose a check by the state format of *new*."""
@@ -182,6 +188,7 @@ class Restorer:
         old = None if wanted.authority is None else trust.open_old_authority(wanted.authority, self._passphrase_of)
         near = directory.absolute().parent  # the folder itself has to stay empty
         self._is_private = wanted.is_frozen
+        self._learn_restrictions()
         with self.filling(near) as filling:
             return self._fill_new_folder(directory, wanted, old, *self.state(filling))
 
@@ -215,6 +222,7 @@ class Restorer:
                 stack.enter_context(hold_folder(folder))
             _refuse_unfit(cluster, self._reader.configuration.service, may_replace)
             _refuse_former_members(cluster, self._chain)
+            self._learn_restrictions(cluster.client())
             summary, state = self.state(stack.enter_context(self.filling(directory)))
             configuration = cluster.configuration.anew(secrets.token_hex(16), restored=True)
             try:
@@ -228,6 +236,14 @@ class Restorer:
             command = ["quorate", "restore", self.origin, str(directory), "--replace"]
             change_over(cluster, restored.cluster.configuration, command + ["--adopt"] * self._choices.adopts)
         return restored._replace(has_new_authority=has_new_authority)
+
+    def _learn_restrictions(self, *clients: FilePath) -> None:
+        """Find the rights that were taken away after the backup, in these folders and in that of the trusted keys."""
+        folders = dict.fromkeys(filter(None, (*clients, self._anchor.folder)))
+        self._revoked_later.update(*(revocations_known_to(folder)[0] for folder in folders))
+        self._denials, is_complete = denials_known_to(folders, self._reader)
+        if not is_complete and not self._is_private:
+            self._doubts.append(_UNKNOWN_RESTRICTIONS)
 
     def _authorities(self) -> str:
         """Return the CA certificates that the old cluster trusted, from the backup and the operator's folder."""
@@ -248,7 +264,8 @@ class Restorer:
             _refuse_disputed_state(summary, supplement.tail.notes)
         self._module = classes.unpack(configuration.service, supplement.sources, summary.version)
         service = load_service(configuration.service, configuration.settings) if filling is None else filling.service
-        if summary.last == summary.sequence_number and not isinstance(service, ObjectsService) and not self._is_private:
+        is_changed = isinstance(service, ObjectsService) or self._is_private or self._denials
+        if summary.last == summary.sequence_number and not is_changed:
             return summary, state
         executor = Executor(configuration, service, state)
         if isinstance(service, ObjectsService):
@@ -272,6 +289,8 @@ class Restorer:
             service.raise_token_floor(max(self._time, executor.agreed_time.now))
         if self._is_private and (forget_clients := hooks_of(service).forget_clients) is not None:
             forget_clients()
+        if self._denials and (denials := describe(configuration.service).denials) is not None:
+            denials.add(service, sorted(self._denials))
         return executor.state()
 
     def _first_tables(
@@ -279,14 +298,11 @@ class Restorer:
     ) -> tuple[TablesSnapshot, str | None]:
         """The tables of the first checkpoint, and the name under which the client in *folder* was added, if it was."""
         client = load_client(folder, self._passphrase_of)[0].public_key
-        known = [revocations_known_to(one) for one in dict.fromkeys((folder, self._anchor.folder or folder))]
-        self._doubts += (doubt for _, doubts in known for doubt in doubts)
         self.accept([*self.checks_lost_in(configuration), *self._doubts])
-        revoked = self._revoked_later.union(*(keys for keys, _ in known))
         # Clients take the features of the file's format for granted, so the state must not be older.
         tables = replace(state.tables, state_format=max(state.tables.state_format, configuration.state_format))
-        tables, administrator = let_in(shut_out(tables, revoked, number), client)
-        note_revocations(folder, revoked)
+        tables, administrator = let_in(shut_out(tables, self._revoked_later, number), client)
+        note_revocations(folder, self._revoked_later)
         if tables.state_format >= features.APPROVALS:
             # A new administrator needs no approval: it has the keys of all replicas.
             table = approvals.for_new_incarnation(tables.approvals, 1 if administrator else approvals_left(tables))

@@ -1,11 +1,13 @@
 """The revocations that a cluster's folders know. A restore and an empty start keep them (ACCESS-2).
 
 A replica's folder knows them from its log. An administrator's folder has a list, since logs may be elsewhere or gone.
+A restore also keeps *denials*: rights that the service's own state takes away from a key.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -13,25 +15,31 @@ from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.files import read_text
 from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.backup.copies import load_copy
+from quorate.backup.file import BackupReader
 from quorate.backup.latest_members import read_log
 from quorate.backup.replay import configuration_after
-from quorate.backup.tail import batches_above, of_kind
-from quorate.backup.witnesses import Log
+from quorate.backup.tail import batches_above, highest_known, of_kind
+from quorate.backup.witnesses import Log, witnesses_needed
 from quorate.core.context import Core
 from quorate.core.execution import execute_request
 from quorate.core.quorum import quorums_of
 from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage, StorageDamaged
-from quorate.folders.folder import CLIENT_FOLDER, identify, replica_folders
+from quorate.folders.folder import CLIENT_FOLDER, ReplicaFolder, identify, replica_folders
 from quorate.host.writing import replace_file
 from quorate.messages.access import Grant, decode_rows
 from quorate.messages.approvals import DIGITS
+from quorate.messages.protocol import Request
 from quorate.messages.records import CheckpointRecord
+from quorate.persistence.state import StateLog
+from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.runtime.lifetime import MARKER_FILE, has_started
 from quorate.services.counter import CounterService
+from quorate.services.registry import describe
 
 REVOKED_FILE: Final = "revoked"
 """The file in an administrator's folder with one revoked public key in each line."""
+_UNREADABLE: Final = (BackupRefused, ConfigurationError, MalformedMessage, StorageDamaged, OSError)
 
 
 def revocations_known_to(folder: Path) -> tuple[set[bytes], list[str]]:
@@ -39,19 +47,53 @@ def revocations_known_to(folder: Path) -> tuple[set[bytes], list[str]]:
 
     Also return a warning if more than f of their logs cannot be read, as the others may lack a revocation.
     """
-    paths = replica_folders(folder.parent) if folder.name == CLIENT_FOLDER else [folder]
-    identities = {path: identify(path) for path in paths}
+    identities = {path: identify(path) for path in _replicas_at(folder)}
     revoked, unreadable = _listed(folder), []
     for path, identity in identities.items():
         try:
             revoked.update(_known_to_replica(path, identity.public_key))
-        except (BackupRefused, ConfigurationError, MalformedMessage, StorageDamaged, OSError):
+        except _UNREADABLE:
             if (path / MARKER_FILE).exists() and identity.is_present:  # it has run, and has not left
                 unreadable.append(str(path))
     members = sum(identity.is_present for identity in identities.values())
     if unreadable and len(unreadable) > quorums_of(members).faults:
         return revoked, [f"revoked keys may be let in again, as no log can be read in {', '.join(unreadable)}"]
     return revoked, []
+
+
+def denials_known_to(folders: Iterable[Path], backup: BackupReader) -> tuple[set[bytes], bool]:
+    """Return the denials of the service that the replicas in or beside these members' *folders* know, and whether
+    enough of them have run since *backup* to know every later denial and revocation."""
+    denials, witnesses, needed = set[bytes](), set[str | None](), 1
+    for path in dict.fromkeys(path for folder in folders for path in _replicas_at(folder)):
+        with suppress(*_UNREADABLE):
+            identity = identify(path)
+            log = read_log(replica := load_copy(path, identity.public_key))
+            if not identity.is_present or highest_known(log.records) < backup.description.sequence_number:
+                continue
+            denials |= _denials_of(replica, log)
+            own = replica.configuration
+            has_run = has_started(path, own.incarnation) and not log.is_recovering
+            if has_run and own.cluster_id == backup.configuration.cluster_id:
+                witnesses.add(identity.public_key)
+                needed = max(needed, witnesses_needed(own.replica_count))
+    return denials, len(witnesses) >= needed
+
+
+def _denials_of(replica: ReplicaFolder, log: Log) -> set[bytes]:
+    """Return the denials in a replica's stable checkpoint and later batches. Raises StorageDamaged."""
+    if (denials := describe(replica.configuration.service).denials) is None:
+        return set()
+    leaves, damage = StateLog(storage_of(replica), owner_of(replica)).load(log.stable)
+    if damage is not None:
+        raise StorageDamaged(damage)
+    operations = (
+        operation
+        for request, core, _ in _requests_after_checkpoint(log)
+        if request.session and (grant := core.tables.access.find(request.client)) and grant.is_administrator
+        for operation in request.operations
+    )
+    return denials.find(leaves, operations, replica.configuration.settings.multi_party)
 
 
 def revoked_in(tables: TablesSnapshot) -> Iterator[bytes]:
@@ -73,6 +115,10 @@ def describe_admitted(grants: Iterable[Grant]) -> str:
     """List the keys that may use a cluster, by name."""
     lines = sorted(f"{one.name} ({one.public_key.hex()[:DIGITS]}…)" for one in grants)
     return f"These keys may use it: {', '.join(lines)}. `quorate client revoke` shuts one out."
+
+
+def _replicas_at(folder: Path) -> list[Path]:
+    return replica_folders(folder.parent) if folder.name == CLIENT_FOLDER else [folder]
 
 
 def _listed(folder: Path) -> set[bytes]:
@@ -98,17 +144,25 @@ def _known_to_replica(path: Path, public_key: str | None) -> Iterable[bytes]:
 
 def _logged(log: Log) -> Iterator[bytes]:
     """Yield the keys that a replica's checkpoints have as revoked, and those that its later batches revoke."""
-    tables = {one.sequence_number: decode_snapshot(one.tables) for one in of_kind(CheckpointRecord, log.records)}
-    for snapshot in tables.values():
-        yield from revoked_in(snapshot)
+    for record in of_kind(CheckpointRecord, log.records):
+        yield from revoked_in(decode_snapshot(record.tables))
+    for _, _, revoked in _requests_after_checkpoint(log):
+        yield from revoked
+
+
+def _requests_after_checkpoint(log: Log) -> Iterator[tuple[Request, Core, Iterable[bytes]]]:
+    """Yield each request after the stable checkpoint, a core with the access table of then, and the keys it revokes."""
+    tables = {one.sequence_number: one.tables for one in of_kind(CheckpointRecord, log.records)}
     # Only session 0 changes the access table, and it never reaches the service. So any service will do.
     configuration = configuration_after(log.stable, log.configuration)
     silent = ReplicaAuthenticator(0, KeyPair(bytes(SEED_BYTES)), configuration)
     core = Core(0, configuration, CounterService(), silent, tracing=False)
     if log.stable in tables:
-        core.tables.restore(tables[log.stable])
+        core.tables.restore(decode_snapshot(tables[log.stable]))
     for number, batch in enumerate(batches_above(log.stable, log.records), log.stable + 1):
         core.tables.advance(batch.time, number, batch.digest)
         for index, request in enumerate(batch.requests):
             if request.session == 0:
-                yield from execute_request(core, request, number, index, batch.digests[index]).revoked
+                yield request, core, execute_request(core, request, number, index, batch.digests[index]).revoked
+            else:
+                yield request, core, ()

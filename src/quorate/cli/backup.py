@@ -338,7 +338,8 @@ def restore(
     Without --keys or --fingerprint, the backup is verified with that cluster's keys.
 
     Clients keep their keys, and need the new cluster.toml. The client in DIRECTORY becomes an administrator. Everything
-    written after the backup is lost, but keys stay revoked if DIRECTORY or the folder of --keys knows of it.
+    written after the backup is lost, but revocations and Redis denials stay. The command asks unless the replicas'
+    logs, which show them, are in DIRECTORY or the folder of --keys.
 
     FILE may be the folder of `quorate backup --incremental`. With --before, a new DIRECTORY becomes a private copy that
     can run beside the cluster: one replica on a free local port, whose clock stands still so that nothing expires.

@@ -20,4 +20,5 @@ DESCRIPTION: Final = Description(
     sample_operation=lazy("quorate.files.tools:sample_operation"),
     dialect=lazy("quorate.files.lab.dialect:FilesAsRegisters"),
     fixed_at_start=("request_bytes_max", "reply_bytes_max"),
+    checks_prefixes=True,
 )

@@ -3,7 +3,7 @@ laboratory."""
 
 from typing import Final
 
-from quorate.services.registry import PASSWORD_FILE, Description, Gateway, lazy
+from quorate.services.registry import PASSWORD_FILE, Denials, Description, Gateway, lazy
 
 DESCRIPTION: Final = Description(
     service="quorate.redis.engine:RedisService",
@@ -26,4 +26,9 @@ DESCRIPTION: Final = Description(
     dialect=lazy("quorate.redis.lab.dialect:RedisStrings"),
     callers=lazy("quorate.redis.lab.callers:callers_of_redis"),
     endless_calls=lazy("quorate.redis.lab.endless_scripts:EndlessScripts"),
+    checks_prefixes=True,
+    denials=Denials(
+        find=lazy("quorate.redis.engine.script_access:denials_in"),
+        add=lambda service, denials: service.add_denials(denials),
+    ),
 )

@@ -6,7 +6,7 @@ which service it works on; it asks the description. docs/internals/new-service.m
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
@@ -73,6 +73,16 @@ HTTP_GATEWAY: Final = Gateway(
 """The optional gateway of every service that `has_classes`."""
 
 
+class Denials(NamedTuple):
+    """Carries the rights that were taken away from keys into a restored state. Only the service reads a denial."""
+
+    find: Callable[[Mapping[Path, bytes], Iterable[bytes], bool], set[bytes]]
+    """Returns the denials in the leaves of a state, after these operations of administrators. The last argument is
+    `multi_party`."""
+    add: Callable[[Any, Iterable[bytes]], None]
+    """Puts denials into a service."""
+
+
 class Description(NamedTuple):
     """A service's metadata and hooks for the commands. The defaults suit one whose operations and results are text.
 
@@ -115,6 +125,10 @@ class Description(NamedTuple):
     narrator: Callable[[Any], Any] | None = None
     """For `history`, if operations make sense only with the state: makes a `backup.history.entries.Narrator` from the
     service with which a replay begins."""
+    checks_prefixes: bool = False
+    """For `client add`: whether the service is known to enforce a key's prefixes. Replicated classes always do."""
+    denials: Denials | None = None
+    """For `restore`, if the service's own state can take rights away from a key."""
 
 
 def describe(name: str) -> Description:

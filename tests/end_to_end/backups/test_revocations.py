@@ -6,10 +6,13 @@ import signal
 from pathlib import Path
 
 import pytest
+from msgspec import msgpack
 
+import quorate
 from quorate.backup.revocations import REVOKED_FILE, revocations_known_to
 from quorate.folders.folder import load_client, load_configuration
 from quorate.local.addresses import free_ports
+from quorate.redis.engine.script_access import EraseAccess
 from support.members import done
 
 pytestmark = pytest.mark.processes
@@ -55,6 +58,46 @@ def test_a_restore_keeps_what_the_logs_know(start):
     assert "is not the key of a client" in done("invoke", "late", "--", "SET", "balance", 0, code=2)
     rows = json.loads(done("client", "list", "shop", "--json"))
     assert sorted(row["name"] for row in rows if row["revoked_at"]) == ["early", "late"]
+
+
+def test_a_restore_keeps_redis_permissions_denied(start):
+    cluster = start()
+    done("client", "add", "shop", "forgiven", "--out", "forgiven")
+    done("client", "add", "shop", "second", "--out", "second", "--admin")
+    done("backup", "shop", "old.backup")
+    done("redis", "erasing", "second", "--deny", "application", "--deny", "forgiven")
+    done("backup", "shop", "checkpoint.backup")
+    done("redis", "scripts", "second", "--deny", "application")
+    done("redis", "erasing", "second", "--allow", "forgiven")
+    with quorate.connect_sync("shop/application") as client:
+        assert b"NOPERM" in client.invoke(
+            msgpack.encode(EraseAccess(load_client("shop/application")[0].public_key, False))
+        )
+    cluster.end(signal.SIGTERM)
+
+    done("restore", "old.backup", "shop", "--replace")
+    start()
+    for what, field in (("erasing", "may_erase"), ("scripts", "may_run_scripts")):
+        rows = json.loads(done("redis", what, "shop", "--json"))
+        assert [row["name"] for row in rows if not row[field]] == ["application"]
+    assert "NOPERM" in done("invoke", "shop/application", "--", "FLUSHALL", code=1)
+
+
+def test_a_restore_without_the_latest_logs_needs_a_yes(start):
+    init()
+    shutil.copytree("shop", "unused")
+    start().end(signal.SIGTERM)
+    shutil.copytree("shop", "outdated")
+    cluster = start()
+    fingerprint = json.loads(done("backup", "shop", "old.backup", "--json"))["fingerprint"]
+    done("client", "revoke", "shop", "application")
+    cluster.end(signal.SIGTERM)
+
+    for target in (f"new --fingerprint {fingerprint}", "new --keys shop/application", "unused", "outdated --replace"):
+        assert "revoked keys may be let in again" in done("restore", "old.backup", *target.split(), code=1)
+    assert not Path("new").exists()
+    assert "application" in admitted_by("old.backup", "unused", "--yes")
+    assert "application" not in admitted_by("old.backup", "new", "--keys", "shop")
 
 
 def overwrite(log):
@@ -104,7 +147,7 @@ def test_a_restore_to_the_past_keeps_what_later_increments_know(start):
     shutil.copytree("shop/application", "keys")
 
     past = "backups", "new", "--keys", "keys", "--before", moment + 1, "--live", "--port-base", free_ports(1)[0]
-    assert admitted_by(*past) == ["client", "client-2"]
+    assert admitted_by(*past, "--yes") == ["client", "client-2"]
 
 
 def test_an_empty_start_keeps_revocations_also_for_a_later_restore(start):

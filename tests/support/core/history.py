@@ -77,7 +77,7 @@ class Shop:
 
     def restored_total(self, name: str, *options: object) -> int:
         """Restore a counter into a new folder, and return its value."""
-        self.run("restore", past := self.folder.with_name(name), *options)
+        self.run("restore", past := self.folder.with_name(name), *options, "--yes")
         found = find(load_replica(past / "replica-0"))
         found.keeper.close()
         return int(found.service.execute(b"get", Context(b"", 0, b"", 0)))

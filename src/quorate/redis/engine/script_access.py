@@ -3,6 +3,8 @@ operation that no Redis command can send. They need state format 3."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -13,9 +15,10 @@ from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
 from quorate.messages.access import CLIENTS_MAX
 from quorate.messages.approvals import DIGITS
+from quorate.messages.tree import Path
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.journal import Journal
-from quorate.redis.engine.operation import no_operation
+from quorate.redis.engine.operation import DATABASES, no_operation
 from quorate.state import Table
 
 DENIED: Final = "NOPERM this client may not run scripts or functions: an administrator has denied them"
@@ -57,6 +60,23 @@ def decode_denied(result: bytes) -> list[bytes]:
         raise MalformedMessage(result.decode(errors="replace").removeprefix("-").strip()) from None
 
 
+def denials_in(leaves: Mapping[Path, bytes], operations: Iterable[bytes], needs_permits: bool) -> set[bytes]:
+    """Return the keys of the deny lists' rows in the *leaves* of a state, after these *operations* of administrators.
+
+    If they need permits, they may have been refused. Then none of them lifts a denial.
+    """
+    tables = (msgspec.msgpack.decode(leaves[path] or b"\x90") for path in leaves if path[:1] == (DATABASES,))
+    denials = {key for rows in tables for key in rows[::2] if key.startswith(tuple(_KEYS.values()))}
+    for operation in filter(is_script_access, operations):
+        with suppress(msgspec.DecodeError, UnicodeDecodeError):
+            asked = msgspec.msgpack.decode(operation, type=ScriptAccess | EraseAccess)
+            if asked.client is not None and asked.is_denied:
+                denials.add(_KEYS[type(asked)] + asked.client)
+            elif asked.client is not None and not needs_permits:
+                denials.discard(_KEYS[type(asked)] + asked.client)
+    return denials
+
+
 class DeniedClients:
     """The deny lists in the checkpointed state, with a row per client and list."""
 
@@ -68,6 +88,11 @@ class DeniedClients:
     def deny(self, client: bytes) -> None:
         """Deny scripts to a client."""
         self._table.put(_KEYS[ScriptAccess] + client, 1)
+
+    def add(self, denials: Iterable[bytes]) -> None:
+        """Add the rows that `denials_in` has found in another state."""
+        for key in denials:
+            self._table.put(key, 1)
 
     def check(self, client: bytes, state_format: int) -> None:
         """Raise CommandError if the client may not run scripts."""

@@ -259,6 +259,10 @@ class RedisService:
         """Deny scripts to a new read-only key: a script that only reads can still hold up all replicas."""
         self._keyspace.denied_scripts.deny(client)
 
+    def add_denials(self, denials: Iterable[bytes]) -> None:
+        """For a restore: deny what was denied after the backup."""
+        self._keyspace.denied_scripts.add(denials)
+
     def forget_clients(self) -> None:
         """Keep no elements for blocked clients. Locks are ordinary keys to Redis, so they stay."""
         self._keyspace.lines.clear()
