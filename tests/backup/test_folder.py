@@ -6,12 +6,10 @@ import shutil
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
 
 from quorate.backup.history import archive
 from quorate.backup.rotation import files_in
 from quorate.cli.doctor import _try_backup
-from quorate.cli.main import cli
 from quorate.core.approvals import Approvals
 from quorate.core.tables import decode_snapshot
 from quorate.folders.folder import load_client, load_replica
@@ -31,11 +29,17 @@ def flip(path):
     os.utime(path, ns=(made + 1, made + 1))  # the file system's clock may not have moved yet
 
 
+def decay(path):
+    made = path.stat().st_mtime_ns
+    flip(path)
+    os.utime(path, ns=(made, made))
+
+
 def doctor_says(shop):
     return max(finding.urgency for finding in _try_backup(shop.folder, shop.keys).findings)
 
 
-@pytest.mark.parametrize("damage", [Path.unlink, cut, flip])
+@pytest.mark.parametrize("damage", [Path.unlink, cut, flip, decay])
 @pytest.mark.parametrize("index", [0, 1])
 def test_a_folder_that_cannot_be_restored_gets_a_full_backup(shop, damage, index):
     for _ in range(2):
@@ -51,19 +55,21 @@ def test_a_folder_that_cannot_be_restored_gets_a_full_backup(shop, damage, index
     assert "newest batch can be restored" in shop.run("verify", code=1).stderr
 
 
-def verify_by_name(shop):
-    words = ["verify", str(files_in(shop.folder)[0]), "--keys", str(shop.keys)]
-    assert CliRunner().invoke(cli, words).exit_code == 1
+@pytest.mark.parametrize("index", [0, 1])
+def test_a_run_finds_decay_by_itself(shop, index):
+    shop.send(b"add 1")
+    shop.back_up()
+    decay(damaged := files_in(shop.folder)[index])
+    assert damaged.name in shop.back_up(code=8)["gap"]
+    assert shop.restored_total("past") == 1
 
 
-@pytest.mark.parametrize("finder", [doctor_says, lambda shop: shop.run("verify", code=1), verify_by_name])
-def test_decay_that_another_command_has_found_is_a_gap(shop, finder):
-    (full,) = files_in(shop.folder)
-    made = full.stat().st_mtime_ns
-    flip(full)
-    os.utime(full, ns=(made, made))
-    finder(shop)
-    shop.back_up(code=8)
+def test_an_older_backup_that_has_decayed_does_not_count_as_kept(shop):
+    first = files_in(shop.folder)[0]
+    second, _ = (Path(shop.back_up("--keep", "3")["file"]) for _ in range(2))
+    decay(second)
+    shop.back_up("--keep", "3")
+    assert first.exists()
 
 
 def test_a_damaged_full_backup_is_a_gap_although_the_increments_lead_past_it(shop):
@@ -85,7 +91,7 @@ def test_no_verdict_is_trusted_for_a_file_that_cannot_be_opened(shop, monkeypatc
     assert "Permission denied" in shop.back_up(code=8)["gap"]
 
 
-def test_a_run_reads_only_new_and_changed_files(shop, monkeypatch):
+def test_a_run_verifies_only_new_and_changed_files(shop, monkeypatch):
     for _ in range(3):
         shop.back_up()
     read, read_part = [], archive.read_part

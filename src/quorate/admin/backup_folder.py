@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -12,7 +13,16 @@ from quorate.backup.history.collection import Gap
 from quorate.backup.history.parts import keeps_history, part_of
 from quorate.backup.history.verified import VerifiedFiles
 from quorate.backup.live import Progress
-from quorate.backup.rotation import EXTRA, INTERIM, is_older, remove_expired, rotating, unscheduled
+from quorate.backup.rotation import (
+    EXTRA,
+    INTERIM,
+    files_in,
+    is_older,
+    remove_expired,
+    rotating,
+    since_last_full,
+    unscheduled,
+)
 from quorate.errors import BackupRefused
 from quorate.host.writing import put_in_place
 
@@ -63,9 +73,9 @@ class _Run(NamedTuple):
 
     def add(self) -> Added:
         keep, is_incremental, full_after = self.schedule
-        archive, span, gap, path = self._judge(), None, None, self.path
-        # A new full backup may displace the only file that has a version.
-        self.backups.add_sources(archive.sources_of({version for part in archive.parts for version in part.needs}))
+        files = files_in(self.path.parent, self.backups.anchor.configuration.cluster_id)
+        latest = since_last_full(files)
+        archive, span, gap, path = self._judge(latest), None, None, self.path
         try:
             span = archive.latest() if archive.files else None
             if is_incremental and span and not (full_after and is_older(span[0].path, self.path, full_after)):
@@ -74,6 +84,9 @@ class _Run(NamedTuple):
                 path = unscheduled(path, full_after, INTERIM)
         except (BackupRefused, Gap) as error:
             gap, path = str(error), unscheduled(path, full_after, EXTRA) if is_incremental else path
+        archive = self._judge(files[: -len(latest)])  # a decayed backup must not count as kept
+        # A new full backup may displace the only file that has a version.
+        self.backups.add_sources(archive.sources_of({version for part in archive.parts for version in part.needs}))
         with put_in_place(path, may_replace=False) as out:
             full = self.backups.full(out, path, stable=False)
             has_history = keeps_history(full.header.configuration.settings) and (keep != 1 or path != self.path)
@@ -99,8 +112,11 @@ class _Run(NamedTuple):
             raise Gap(f"it needs version {min(avoidable)} of the classes, which could not be fetched")
         return Added(archive, None, gap, [])
 
-    def _judge(self) -> Archive:
+    def _judge(self, relied_on: Iterable[Path] = ()) -> Archive:
+        """Verify the folder's new and changed files, and look for decay in those that are *relied_on*."""
+
         def report(share: float, what: str) -> None:
             self.backups.tell(Progress(f"{what} {self.path.parent}: {share:.0%}", 0, 0))
 
+        self.verified.forget_decayed(relied_on)
         return Archive(self.path.parent, self.backups.anchor, report, is_thorough=True, verified=self.verified)

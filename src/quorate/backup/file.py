@@ -17,6 +17,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Sequence
 from hashlib import sha256
+from pathlib import Path as FilePath
 from struct import Struct
 from typing import BinaryIO, Final
 from zlib import crc32
@@ -30,6 +31,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.tables import TablesSnapshot, decode_snapshot, encode_snapshot
 from quorate.core.vouchers import Target
 from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage
+from quorate.host.system import drop_cache
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import REPLICAS_MAX, Digest, Natural
 from quorate.messages.tree import DIGEST_SIZE, EMPTY, NodeKind, Path, child_digests, kind_of_node
@@ -48,6 +50,7 @@ _COUNT: Final = Struct(">I")
 TRAILER_BYTES: Final = 32
 CHILDREN_MAX: Final = 1 << 16
 _DEPTH_MAX: Final = 16
+_READ_BYTES: Final = 1 << 20
 _INNER: Final[bytes] = NodeKind.INNER.value
 _LEAF: Final[bytes] = NodeKind.LEAF.value
 
@@ -274,6 +277,19 @@ class BackupReader:
     def refused(self, what: str) -> BackupRefused:
         """Build a BackupRefused error prefixed with the file's name."""
         return BackupRefused(f"{self.name}: {what}")
+
+
+def matches_checksum(path: FilePath) -> bool:
+    """Whether a backup or an increment can be read from the disk, and ends with the checksum of its contents."""
+    try:
+        with path.open("rb") as file:
+            drop_cache(file.fileno())  # a restore after a loss will not have the cached copy
+            checksum, size = sha256(), os.fstat(file.fileno()).st_size - TRAILER_BYTES
+            for start in range(0, size, _READ_BYTES):
+                checksum.update(file.read(min(_READ_BYTES, size - start)))
+            return file.read() == checksum.digest()
+    except OSError:
+        return False
 
 
 def describe(

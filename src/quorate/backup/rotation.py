@@ -39,9 +39,9 @@ def files_in(folder: Path, cluster_id: str = "") -> list[Path]:
     return sorted(paths, key=lambda path: (_serial_of(path), path.suffix == FULL, path.name))
 
 
-def verified_path(folder: Path, cluster_id: str) -> Path:
-    """Return the path of the record of verified files (`history.verified`)."""
-    return folder / f".{cluster_id[:8]}.verified"
+def since_last_full(files: list[Path]) -> list[Path]:
+    """Return the last full backup among *files* and all after it: what a restore of the newest state needs."""
+    return files[max((at for at, path in enumerate(files) if path.suffix == FULL), default=0) :]
 
 
 def _serial_of(path: Path) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path as FilePath
 from typing import NamedTuple, TypeVar
 
@@ -13,7 +13,6 @@ from quorate.auth.chain import follow
 from quorate.backup import classes
 from quorate.backup.certificate import Epochs, Voucher, fingerprint, is_signed
 from quorate.backup.file import BackupReader
-from quorate.backup.rotation import verified_path
 from quorate.backup.supplement import Supplement
 from quorate.backup.witnesses import may_have_gone_on, successors_at, witnesses_needed
 from quorate.config import ClusterConfiguration
@@ -220,12 +219,7 @@ def open_as(kind: type[_Reader], path: FilePath) -> Iterator[_Reader]:
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror}; name a backup's file") from error
     with file:
-        try:
-            yield kind(file, str(path))
-        except (BackupRefused, ConfigurationError):
-            with suppress(OSError):  # decay changes neither size nor time: have the next backup read all files again
-                verified_path(path.parent, path.name).unlink()
-            raise
+        yield kind(file, str(path))
 
 
 def open_backup(path: FilePath) -> AbstractContextManager[BackupReader]:

@@ -17,7 +17,7 @@ from quorate.backup.gathering import Node
 from quorate.backup.history.chain import not_signed, open_chain
 from quorate.backup.history.parts import Part, open_part, read_part
 from quorate.backup.history.verified import VerifiedFiles
-from quorate.backup.rotation import FULL, files_in
+from quorate.backup.rotation import files_in, since_last_full
 from quorate.backup.verification import Anchor, OtherCluster, anchor_at, anchor_of
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.messages.tree import NodeKind
@@ -160,7 +160,7 @@ class Archive:
         """Return the last full backup and all files after it. Raises BackupRefused unless they form one span."""
         if not self.files:
             raise BackupRefused(f"{self.folder} has no backup of the cluster {self.anchor.configuration.cluster_id}")
-        paths = self.files[max((at for at, path in enumerate(self.files) if path.suffix == FULL), default=0) :]
+        paths = since_last_full(self.files)
         span = self.spans[-1][-len(paths) :] if self.spans else []
         if [part.path for part in span] != paths:
             remedy = "its replicas have other keys, as a restore lies between: give the --keys of that file's time"

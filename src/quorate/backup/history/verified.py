@@ -1,13 +1,13 @@
-"""Remembers which files of a folder `quorate backup` has read in full, so that a run reads only what has changed.
+"""Remembers which files of a folder `quorate backup` has read in full, so that a run verifies only what has changed.
 
-As in rsync, a file counts as unchanged while its size and modification time are. No other command trusts this record,
-and one that finds a damaged file removes it (`verification.open_as`), so that the next backup reads everything.
+As in rsync, a file counts as unchanged while its size and modification time are. Decay changes neither, so a run also
+compares the checksums of the files that it relies on (`forget_decayed`). No other command trusts this record.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -15,8 +15,8 @@ from typing import Final
 from msgspec import DecodeError, msgpack
 
 import quorate
+from quorate.backup.file import matches_checksum
 from quorate.backup.history.parts import Part
-from quorate.backup.rotation import verified_path
 from quorate.backup.verification import OtherCluster
 from quorate.config import ClusterConfiguration
 from quorate.errors import BackupRefused
@@ -30,7 +30,7 @@ class VerifiedFiles:
     """The record in *folder*. It starts empty if it is unreadable, or was made with other keys or another release."""
 
     def __init__(self, folder: Path, configuration: ClusterConfiguration) -> None:
-        self._path: Final = verified_path(folder, configuration.cluster_id)
+        self._path: Final = folder / f".{configuration.cluster_id[:8]}.verified"
         self._judge: Final = f"{quorate.__version__} {configuration.incarnation} {len(Part._fields)}"
         self._verdicts: _Verdicts = {}
         with suppress(OSError, DecodeError, KeyError):
@@ -38,6 +38,12 @@ class VerifiedFiles:
                 self._path.read_bytes(), type=dict[str, _Verdicts], dec_hook=lambda _, name: Path(name)
             )
             self._verdicts = record[self._judge]
+
+    def forget_decayed(self, paths: Iterable[Path]) -> None:
+        """Read these files, and drop the verdict on each that was intact and no longer matches its checksum."""
+        for path in paths:
+            if isinstance(self._verdicts.get(key := _key_of(path)), Part) and not matches_checksum(path):
+                del self._verdicts[key]
 
     def recall(self, path: Path, read: Callable[[], Part]) -> Part:
         """Return or raise what *read* did for this file. Call it if the file is new, changed or unreadable."""
