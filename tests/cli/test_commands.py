@@ -23,7 +23,9 @@ from msgspec.structs import replace
 from quorate.cli.bench import Load
 from quorate.cli.common.startup import Startup
 from quorate.cli.main import COMMANDS, GROUPS, cli
+from quorate.config import Settings
 from quorate.errors import InvariantViolation, RequestFailed
+from quorate.folders.creation import create_cluster
 from quorate.folders.folder import ClusterFolder, load_cluster
 from quorate.local import addresses
 from quorate.local.addresses import free_ports
@@ -80,6 +82,18 @@ def test_output_that_cannot_be_written_ends_in_one_line(arguments: list[str]) ->
         ended = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, check=False)
 
     assert (ended.returncode, ended.stderr) == (1, "Error: the output cannot be written: No space left on device\n")
+
+
+@pytest.mark.parametrize("service", ["stock:Stock", "counter"])
+def test_a_prefix_that_the_service_may_ignore_needs_a_yes(service: str, tmp_path: Path) -> None:
+    cluster = create_cluster(tmp_path / "shop", [("127.0.0.1", free_ports(1)[0])], service, Settings())
+    words = "client", "add", str(cluster.path), "web", "--out", str(tmp_path / "web"), "--prefix=a", "--timeout=0.1"
+
+    result = quorate(*words)
+
+    assert (result.exit_code, (tmp_path / "web").exists()) == (1, False)
+    assert "--prefix restricts nothing" in result.output
+    assert "--prefix restricts nothing" not in quorate(*words, "--yes").output
 
 
 def test_a_prefix_that_is_no_text_is_refused(cluster_folder: ClusterFolder, tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ import pytest
 from quorate.errors import ConfigurationError
 from quorate.redis.engine import RedisService
 from quorate.services.counter import CounterService
-from quorate.services.loading import load_service
+from quorate.services.loading import load_service, refuse_unenforceable
 
 
 def test_a_built_in_service_has_a_short_name() -> None:
@@ -53,3 +53,25 @@ def test_a_module_with_a_service_of_bytes_suggests_its_class(tmp_path: Path, mon
 
     with pytest.raises(ConfigurationError, match="Did you mean --service own_stock:Stock"):
         load_service("own_stock")
+
+
+@pytest.mark.parametrize("base", ["TableService", "StoreService"])
+def test_a_new_cluster_refuses_state_in_attributes(base: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    source = f"""
+import quorate
+class Plain(quorate.{base}):
+    limit = 5
+class Forgetful(Plain):
+    def __init__(self):
+        self.orders, self.count = [], 0
+class Cached(Forgetful):
+    def install(self, sequence_number, leaves):
+        super().install(sequence_number, leaves)
+        self.__init__()
+"""
+    (tmp_path / f"own_{base}.py").write_text(source)
+    monkeypatch.chdir(tmp_path)
+    refuse_unenforceable(f"own_{base}:Plain")
+    refuse_unenforceable(f"own_{base}:Cached")
+    with pytest.raises(ConfigurationError, match=r"lose changes to self\.count, self\.orders\."):
+        refuse_unenforceable(f"own_{base}:Forgetful")

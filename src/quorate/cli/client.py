@@ -25,6 +25,7 @@ from quorate.cli.common.directory import (
 from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
+from quorate.cli.common.terminal import Terminal
 from quorate.client.administration import Administration
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestTimeout
@@ -42,6 +43,8 @@ from quorate.messages.access import (
     active_grants,
     conflicts,
 )
+from quorate.services.registry import describe as describe_service
+from quorate.services.registry import has_classes
 
 _Answer = TypeVar("_Answer")
 KEY_DIGITS: Final = 16
@@ -110,6 +113,7 @@ def client() -> None:
     type=click.Path(path_type=Path),
     help="With TLS: the certificate authority's folder. [default: the one beside the client's folder]",
 )
+@click.option("--yes", is_flag=True, help="With --prefix: confirm that your low-level service enforces it.")
 @json_option
 @timeout_option
 @passphrase_option
@@ -126,6 +130,7 @@ def add(
     monitor: bool,
     encrypt_keys: bool,
     authority: Path | None,
+    yes: bool,
     as_json: bool,
     timeout: float,
 ) -> None:
@@ -143,6 +148,10 @@ def add(
     _, configuration = load_client(directory, ask_passphrase)
     wanted = ClientEntry(name, NO_KEY, admin, read_only, _checked(prefixes), _checked_owner(owner), auditor)
     _check_role(wanted, monitor=monitor)
+    if prefixes and not (has_classes(service := configuration.service) or describe_service(service).checks_prefixes):
+        Terminal(as_json, yes).confirm(
+            f"--prefix restricts nothing unless the code of {service} checks `context.prefixes`. Does it?"
+        )
     if key is not None and not (out or monitor or encrypt_keys or authority):
         prepared = load_client_file(key)
         entry = replace(wanted, public_key=prepared.public_key, owner=owner or prepared.owner)

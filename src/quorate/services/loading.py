@@ -15,6 +15,7 @@ from types import ModuleType
 from typing import Final, cast
 
 from quorate.config import Settings
+from quorate.contract.tracking import has_own_state
 from quorate.core.ports import Service
 from quorate.errors import ConfigurationError, NotReady
 from quorate.host.service_import import import_service, search_current_folder
@@ -27,6 +28,8 @@ from quorate.objects.engine.declarations import lost_checks, unenforceable
 from quorate.objects.engine.service import ObjectsService, service_of
 from quorate.objects.schema.migrations import Catalogue, updated
 from quorate.services.registry import BUILT_IN, SHORT_NAMES, describe
+from quorate.services.store import StoreService
+from quorate.services.table import TableService
 
 _KNOWN: Final = (
     f"known are {', '.join(sorted(SHORT_NAMES))} and your own: `module` for its replicated classes, or `module:Class`"
@@ -118,10 +121,23 @@ def resume_service(name: str, settings: Settings, replica: Path | None = None) -
 
 
 def refuse_unenforceable(name: str) -> None:
-    """Raise ConfigurationError if the classes for a new cluster declare a check that replicas cannot enforce."""
-    service = load_service(name) if has_versions(name) else None
+    """Raise ConfigurationError if the service for a new cluster has a check or state that replicas cannot keep."""
+    service = None if name in BUILT_IN else load_service(name)
+    if attributes := _unsaved_attributes(service):
+        raise ConfigurationError(
+            f"service {name!r}: a restart would lose changes to self.{', self.'.join(attributes)}. Keep state in "
+            "self.table or self.store, and constants in the class or the module"
+        )
     if isinstance(service, ObjectsService) and (problems := unenforceable(service.active.class_infos)):
         raise ConfigurationError(f"service {name!r}: {'; '.join(problems)}")
+
+
+def _unsaved_attributes(service: object) -> list[str]:
+    """Name the attributes that a low-level service has added, unless it looks after them in `install` or `revert`."""
+    for base in (TableService, StoreService):
+        if isinstance(service, base) and not has_own_state(service, base):
+            return sorted(vars(service).keys() - vars(base.__new__(type(service))).keys())
+    return []
 
 
 def checks_lost_in_format_7(name: str, version: str, sources: Mapping[str, bytes], *, has_checks: bool) -> list[str]:

@@ -67,8 +67,8 @@ def test_every_command_is_judged():
     judged = [*GUARDED, *(name.strip() for name in f"{LITERAL}, {HARMLESS}".split(","))]
     assert sorted(judged) == sorted(name for name, _ in commands())
     with_flags = {name for name, one in commands() for option in one.params if {*option.opts} & {*GUARDED.values()}}
-    # `settings` asks only at a terminal. `history` asks only after a library has changed, as its own test shows.
-    assert with_flags - {"settings", "history"} == set(GUARDED)
+    # `settings` asks only at a terminal. The others ask in situations that their own tests set up.
+    assert with_flags - {"settings", "history", "reset-time", "client add"} == set(GUARDED)
 
 
 def silently(line):
