@@ -14,6 +14,7 @@ EMPTY_ARRAY = b"*0\r\n"
 _BYTES_AROUND_A_BULK = 16
 _SMALL = [b":%d\r\n" % number for number in range(1024)]
 ZERO, ONE = _SMALL[:2]
+_BULK_HEADERS = [b"$%d" % length for length in range(1024)]  # formatting them would be most of a long reply's cost
 
 
 def integer(number: int) -> bytes:
@@ -53,15 +54,21 @@ def check_room(values: int, their_bytes: int = 0) -> None:
         raise ReplyTooLarge
 
 
-def concatenated_bulks(values: Sequence[bytes]) -> bytes:
-    """Encode bulk strings without an array header."""
-    check_room(len(values), sum(map(len, values)))
-    return b"".join([b"$%d\r\n%b\r\n" % (len(value), value) for value in values])
+def bulks_after(header: bytes, values: Sequence[bytes]) -> bytes:
+    """Encode bulk strings after *header*, which lacks its final line break."""
+    parts, size = [header], 0
+    for value in values:
+        size += (length := len(value))
+        parts.append(_BULK_HEADERS[length] if length < 1024 else b"$%d" % length)
+        parts.append(value)
+    check_room(len(values), size)
+    parts.append(b"")
+    return b"\r\n".join(parts)
 
 
 def bulks(values: Sequence[bytes]) -> bytes:
     """Encode an array of bulk strings."""
-    return b"*%d\r\n" % len(values) + concatenated_bulks(values)
+    return bulks_after(b"*%d" % len(values), values)
 
 
 def array(replies: Iterable[bytes]) -> bytes:
@@ -142,10 +149,10 @@ class _Resp3(Dialect):
         return b",%b\r\n" % double_text(value)
 
     def set(self, values: Sequence[bytes]) -> bytes:
-        return b"~%d\r\n" % len(values) + concatenated_bulks(values)
+        return bulks_after(b"~%d" % len(values), values)
 
     def map(self, fields: Sequence[bytes]) -> bytes:
-        return b"%%%d\r\n" % (len(fields) // 2) + concatenated_bulks(fields)
+        return bulks_after(b"%%%d" % (len(fields) // 2), fields)
 
     def map_of_replies(self, replies: Sequence[bytes]) -> bytes:
         return b"%%%d\r\n" % (len(replies) // 2) + array(replies).partition(b"\r\n")[2]

@@ -9,7 +9,7 @@ from quorate import features
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, ONE_KEY, Call, Command, Handler, Kind
 from quorate.redis.engine.errors import NO_SUCH_KEY, SYNTAX, CommandError, wrong_arity
-from quorate.redis.engine.reply import OK, array, bulk, bulks, check_room, integer
+from quorate.redis.engine.reply import OK, array, bulk, bulks_after, check_room, integer
 from quorate.redis.engine.reply import ZERO as NONE
 from quorate.redis.engine.stream import LAST, ZERO, Identity, Stream, following, preceding, text_of
 
@@ -81,7 +81,8 @@ def end_argument(text: bytes) -> Identity:
 
 def entry_reply(stream: Stream, identity: Identity) -> bytes:
     """Encode a stream entry: its id, then its fields and values."""
-    return b"*2\r\n" + bulk(text_of(identity)) + bulks(stream.entries[identity])
+    name, fields = text_of(identity), stream.entries[identity]
+    return bulks_after(b"*2\r\n$%d\r\n%b\r\n*%d" % (len(name), name, len(fields)), fields)
 
 
 def entries_reply(stream: Stream, ids: list[Identity]) -> bytes:
