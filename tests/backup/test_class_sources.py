@@ -135,7 +135,7 @@ def test_a_restore_is_refused_without_an_earlier_version_unless_that_is_marked_a
     marker = staged / f"{version_of(FIRST)}.py"
     assert str(marker) in bank.run("restore", tmp_path / "new", code=2).stderr
     marker.touch()
-    bank.run("restore", tmp_path / "new")
+    bank.run("restore", tmp_path / "new", "--yes")
 
 
 def test_one_member_causes_no_gap_by_naming_a_version_that_nobody_approved(bank):

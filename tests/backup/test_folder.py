@@ -123,14 +123,14 @@ def test_files_of_another_cluster_are_a_note(shop):
 
 
 def test_no_permit_comes_back_with_a_restore(shop, tmp_path):
-    shop.run("restore", tmp_path / "live")  # its client is unknown to the backup, so it is let in
+    shop.run("restore", tmp_path / "live", "--yes")  # its client is unknown to the backup, so it is let in
     shop.administer(PermitAction(client := shop.group.clients[1].client_id, "FLUSHALL"))
     shop.administer(PermitVersion("0123456789abcdef"))
     shop.administer(
         AddClient(Grant(load_client(tmp_path / "live/client")[0].public_key, "live", is_administrator=True))
     )
     shop.back_up()
-    shop.run("restore", tmp_path / "live", "--replace")
+    shop.run("restore", tmp_path / "live", "--replace", "--yes")
     found = find(load_replica(tmp_path / "live/replica-0"))
     found.keeper.close()
     (checkpoint,) = (record for record in found.records if isinstance(record, CheckpointRecord))

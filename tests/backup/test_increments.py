@@ -119,7 +119,7 @@ def test_the_changes_of_a_store_are_restored_without_a_batch(tmp_path, monkeypat
         made = shop.back_up()
     assert merged(shop) == held(shop, made["sequence_number"])
     monkeypatch.delattr(Executor, "step")
-    shop.run("restore", tmp_path / "new")
+    shop.run("restore", tmp_path / "new", "--yes")
     found, context = find(load_replica(tmp_path / "new/replica-0")), Context(bytes(32), 2**60, bytes(32), 99)
     with closing(found.keeper or found.service.stored_tree):
         assert b"NEWnew" in found.service.execute(call(op.Lookup(op.ROOT, b"kept"), op.Read(op.FOUND, 0, 6)), context)

@@ -29,7 +29,7 @@ def restored(path, service, operations, is_private):
     last = max(map(shop.send, operations))
     shop.back_up()
     assert not any(one["failed"] for one in shop.history())
-    shop.run("restore", path / "past", "--before", last + 1, *["--live"] * (not is_private))
+    shop.run("restore", path / "past", "--before", last + 1, *["--live", "--yes"] * (not is_private))
     found, tables = find(load_replica(path / "past/replica-0")), shop.group.core(0).tables
     context = Context(bytes(32), tables.time, bytes(32), last + 1, (), tables.state_format, is_administrator=True)
     with closing(found.keeper or found.service.stored_tree):

@@ -38,6 +38,6 @@ def test_a_restore_leaves_no_folder(
     cluster: ClusterFolder, file: Path, monkeypatch: pytest.MonkeyPatch, number: int
 ) -> None:
     monkeypatch.setattr("quorate.backup.restore.sync_all", lambda _: signal.raise_signal(number))
-    done = CliRunner().invoke(restore, [str(file), str(file.parent / "new"), "--keys", str(cluster.path)])
-    assert (done.exit_code, done.stderr.strip()) == (1, "Aborted!")
+    done = CliRunner().invoke(restore, [str(file), str(file.parent / "new"), "--keys", str(cluster.path), "--yes"])
+    assert (done.exit_code, done.stderr.split()[-1]) == (1, "Aborted!")
     assert list(file.parent.iterdir()) == [file]

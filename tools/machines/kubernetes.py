@@ -93,7 +93,7 @@ def restore_the_scheduled_backup() -> None:
     on(ADMIN, block(DEPLOY, "backup.yaml"))
     eventually(ADMIN, "kubectl wait job/first-backup --for condition=Complete")
     on(ADMIN, "cp /var/lib/volumes/*/*.backup shop.backup")
-    on(ADMIN, line("operations/backup", "quorate restore"))
+    on(ADMIN, line("operations/backup", "quorate restore").replace(" restore ", " restore --yes "))
     on(ADMIN, block(DEPLOY, "--replicas 0"))
     on(ADMIN, line("operations/backup", "cp new-shop"))
     on(ADMIN, "mv shop old-shop && mv new-shop shop && cp shop/client/cluster.toml client/")

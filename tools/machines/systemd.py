@@ -158,7 +158,7 @@ def restore_the_scheduled_backup() -> None:
     on(ADMIN, line("operations/backup", "quorate verify"))
     for n in AFTER_REPLACEMENT:
         on(n, "systemctl stop quorate-replica && rm -r replica-?")
-    on(ADMIN, line("operations/backup", "quorate restore"))
+    on(ADMIN, line("operations/backup", "quorate restore").replace(" restore ", " restore --yes "))
     for replica, n in enumerate(AFTER_REPLACEMENT):
         on(ADMIN, f"scp -rp new-shop/replica-{replica} node{n}:")
         on(n, block(DEPLOY, "replica.old").replace("replica-2", f"replica-{replica}"))

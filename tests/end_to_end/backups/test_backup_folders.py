@@ -128,7 +128,7 @@ class Bank:
         (empty := self.root / f"rescue-{self.restores}").mkdir()
         shutil.copy(self.job / "client/cluster.toml", empty)
         place = ("--replicas", 1, "--port-base", free_ports(1)[0])
-        quorate(empty, "restore", self.job / "backups", "new", "--keys", "cluster.toml", *place, *options)
+        quorate(empty, "restore", self.job / "backups", "new", "--keys", "cluster.toml", *place, *options, "--yes")
         with pytest.MonkeyPatch.context() as patch:
             patch.chdir(empty)
             replica = self.helpers.quorate_in_background("replica", "new/replica-0")

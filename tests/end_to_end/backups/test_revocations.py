@@ -61,6 +61,7 @@ def test_a_restore_keeps_what_the_logs_know(start):
 
 
 def test_a_restore_keeps_redis_permissions_denied(start):
+    init()
     cluster = start()
     done("client", "add", "shop", "forgiven", "--out", "forgiven")
     done("client", "add", "shop", "second", "--out", "second", "--admin")
@@ -162,7 +163,7 @@ def test_an_empty_start_keeps_revocations_also_for_a_later_restore(start):
     cluster.line(r"These keys may use it: client \(\w+…\)\.")
     assert [row["name"] for row in json.loads(done("client", "list", "shop", "--json"))] == ["client"]
     cluster.end()
-    assert admitted_by("old.backup", "shop", "--replace") == ["client"]
+    assert admitted_by("old.backup", "shop", "--replace", "--yes") == ["client"]
 
 
 def test_a_renewal_keeps_revocations_although_no_log_is_here(start):

@@ -37,7 +37,7 @@ def unpacked(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest
 def restore(helpers: Any, file: str, *options: str) -> Path:
     """A cluster of one replica, which starts soonest."""
     place = Path(f"restored-{len(list(Path().glob('restored-*')))}").absolute()
-    quorate(helpers, "restore", file, place, "--replicas", "1", "--port-base", str(free_ports(1)[0]), *options)
+    quorate(helpers, "restore", file, place, "--yes", "--replicas", "1", "--port-base", str(free_ports(1)[0]), *options)
     return place
 
 

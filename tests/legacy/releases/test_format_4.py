@@ -68,7 +68,7 @@ def test_folders_and_backups_restore_exactly_what_was_acknowledged(name, start_c
         Path("bank.py").unlink(missing_ok=True)  # each backup has to bring its classes
         shutil.rmtree("bank.versions", ignore_errors=True)
         folder = tmp_path / f"from-{file}"
-        done("restore", file, folder, *trusting(name), "--replicas", "1", "--port-base", str(free_ports(1)[0]))
+        done("restore", file, folder, "--yes", *trusting(name), "--replicas", "1", "--port-base", str(free_ports(1)[0]))
         cluster = start_cluster(directory=folder, with_redis=False).wait_until_up()
         assert add_one(name, folder) == count + 1
         assert cluster.end() == 0

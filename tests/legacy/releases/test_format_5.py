@@ -69,7 +69,19 @@ def test_backups_and_increments_restore_exactly_what_was_acknowledged(name, star
     ]):  # fmt: skip
         forget_the_classes()
         folder = tmp_path / f"restored-{number}"
-        done("restore", file, folder, "--keys", name, "--replicas", "1", "--port-base", free_ports(1)[0], *options)
+        done(
+            "restore",
+            file,
+            folder,
+            "--yes",
+            "--keys",
+            name,
+            "--replicas",
+            "1",
+            "--port-base",
+            free_ports(1)[0],
+            *options,
+        )
         cluster = start_cluster(directory=folder, with_redis=False).wait_until_up()
         assert add_one(name, folder) == count + 1
         assert cluster.end() == 0

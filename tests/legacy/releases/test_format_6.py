@@ -121,7 +121,18 @@ def test_backups_and_increments_restore_exactly_what_was_acknowledged(name, star
     ]):  # fmt: skip
         forget_the_classes()
         folder = f"restored-{number}"
-        done("restore", file, folder, *trusting(name), "--replicas", "1", "--port-base", free_ports(1)[0], *options)
+        done(
+            "restore",
+            file,
+            folder,
+            "--yes",
+            *trusting(name),
+            "--replicas",
+            "1",
+            "--port-base",
+            free_ports(1)[0],
+            *options,
+        )
         cluster = start(folder)
         assert add_one(name, folder) == count + 1
         if count == 20:

@@ -41,7 +41,7 @@ def asking(group):
 
 
 def restored(shop, name):
-    shop.run("restore", folder := shop.folder.with_name(name))
+    shop.run("restore", folder := shop.folder.with_name(name), "--yes")
     found = find(load_replica(folder / "replica-0"))
     found.keeper.close()
     return found.service.inner
