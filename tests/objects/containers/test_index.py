@@ -26,7 +26,7 @@ Colour = Enum("Colour", {"RED": %d, "BLUE": 2})
 @dataclass
 class Row:
     a: int | None
-    b: str
+    b: str | None
     colour: Colour
     code: int | None
 
@@ -50,7 +50,7 @@ class Account:
                 self.m = dict(self.m)
             elif what == "ask" and hasattr(self, "by_a"):
                 assert [k for k, _ in self.by_a.find(1)] == sorted(
-                    (k for k in self.m if self.m[k].a == 1), key=lambda k: (self.m[k].b, k)
+                    (k for k in self.m if self.m[k].a == 1), key=lambda k: (self.m[k].b is not None, self.m[k].b, k)
                 )
         if fails:
             raise ZeroDivisionError
@@ -119,7 +119,7 @@ class Judge:
 
     def keys(self, index, prefix, start, stop, reverse):
         columns = [f"iif(colour = 'RED', {self.red}, 2)" if one == "colour" else one for one in INDEXES[index]]
-        terms = [f"{one} is not null" for one in columns] + [f"{one} = ?" for one in columns[: len(prefix)]]
+        terms = [f"{columns[0]} is not null"] + [f"{one} = ?" for one in columns[: len(prefix)]]
         bounds = {sign: value for sign, value in ((">=", start), ("<", stop)) if value is not None}
         terms += [f"{columns[len(prefix)]} {sign} ?" for sign in bounds]
         order = ", ".join(one + " desc" * reverse for one in (*columns, "key"))
@@ -130,7 +130,8 @@ class Judge:
 def any_step(random):
     what = random.choices(["put", "edit", "swap", "delete", "ask", "copy", "clear"], [50, 20, 10, 15, 8, 1, 0.3])[0]
     a, code = random.choice([None, *range(-2, 5)]), random.choice([None, None, *[random.randrange(150)] * 5])
-    return what, random.randrange(-5, 40), a, random.choice(["", "x", "xy"]), random.choice(["RED", "BLUE"]), code
+    b = random.choice([None, "", "x", "xy"])
+    return what, random.randrange(-5, 40), a, b, random.choice(["RED", "BLUE"]), code
 
 
 def compare_a_query(bank, judge, index, random):
@@ -176,7 +177,8 @@ def play(bank, judge, random):
             with suppress(*[quorate.IndexNotReady] * bool(turn % 30 < 25)):
                 compare_a_query(bank, judge, index, random)
         if turn % 30 == 0:
-            declared, judge.red = ["by_code", *random.sample(list(INDEXES)[:2], random.randint(0, 2))], turn % 4 | 1
+            declared = ["by_code", *random.sample(list(INDEXES)[:2], random.randint(0, 2))]
+            judge.red = judge.red if turn == 180 else turn % 4 | 1  # a new migration needs the former values
             migration = "\n@staticmethod\ndef upgrade_m(old): return dict(old)" * (turn > 150)
             kind = random.choice(["Map", "SortedMap"])
             bank.switch("\n".join(DECLARATIONS[name] for name in declared) + migration, head(judge.red, kind))
@@ -192,6 +194,18 @@ def play(bank, judge, random):
 
 def put(*codes):
     return [("put", key, 1, "", "RED", code) for key, code in codes]
+
+
+def test_a_record_with_none_in_a_later_field_is_found_by_its_prefix_and_is_no_duplicate(bank_of):
+    bank = bank_of("i = quorate.Index(m, 'a', 'b', 'code', unique=True)", head())
+    rows = [(1, "x", 5), (1, None, 7), (1, None, 7), (1, None, 6), (1, "x", None), (1, "x", None), (None, "x", 5)]
+    bank["a"].change([("put", key, a, b, "RED", code) for key, (a, b, code) in enumerate(rows)], False)
+    bank.restart()
+    assert bank["a"].page("i", [1], {}, None)[0] == [3, 1, 2, 4, 5, 0]
+    assert bank["a"].page("i", [1], {"stop": "y"}, None)[0] == [4, 5, 0]
+    assert bank["a"].page("i", [1, "x", 5], {}, None)[0] == [0]
+    with pytest.raises(quorate.DuplicateKey):
+        bank["a"].change([("edit", 4, 1, "", "", 5)], False)
 
 
 def test_duplicates_keep_an_index_from_being_built_until_they_are_mended(bank_of, small_steps):

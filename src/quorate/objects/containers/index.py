@@ -14,7 +14,7 @@ from quorate.errors import CursorExpired
 from quorate.objects.containers.base import ANYTHING, IndexDefinition
 from quorate.objects.containers.btree import END, refuse_incomparable, remainder
 from quorate.objects.containers.cursors import Cursor
-from quorate.objects.containers.index_trees import IndexTree, comparable
+from quorate.objects.containers.index_trees import ABOVE_NONE, IndexTree, comparable
 from quorate.objects.containers.map import Map
 from quorate.objects.outdated import index_not_ready
 from quorate.objects.values.order import sort_key
@@ -27,8 +27,9 @@ class Index(Generic[_Key, _Value]):
     """An index over *fields* of the records in a `Map` or `SortedMap`. Declare it in the class, after that field and
     without an annotation. In a method it is an `IndexView`.
 
-    It follows every change, also one made in place. A record with None in one of the fields is left out. With *unique*,
-    a call raises `DuplicateKey` if at its end two records have equal fields.
+    It follows every change, also one made in place. A record with None in the first field is left out. None in a later
+    field comes first, and is within no bounds. With *unique*, a call raises `DuplicateKey` if at its end two records
+    have equal fields, none of which is None.
 
     Example: `by_payer = quorate.Index(payments, "payer", "day")`
     """
@@ -128,7 +129,9 @@ class IndexView(Generic[_Key, _Value]):
         for bound in bounds:
             refuse_incomparable(bound, tree.btree, self._index.title)
         head = sort_key(prefix)[:-1]  # without the end of the tuple
-        low, high = head + (b"" if start is None else sort_key(start)), head + (END if stop is None else sort_key(stop))
+        least = b"" if stop is None else ABOVE_NONE
+        low = head + (least if start is None else sort_key(start))
+        high = head + (END if stop is None else sort_key(stop))
         mark = f"{crc32(tree.definition.name.encode(), tree.definition.signature):x}-"
         if after is not None:
             if not after.startswith(mark):

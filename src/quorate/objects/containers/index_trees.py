@@ -12,7 +12,7 @@ from __future__ import annotations
 from contextlib import suppress
 from decimal import Decimal
 from enum import Enum
-from itertools import compress, islice, repeat
+from itertools import compress, islice, repeat, takewhile
 from operator import ne
 from typing import TYPE_CHECKING, Any, Final
 
@@ -40,7 +40,11 @@ _NAMED_MAX: Final = 20
 _DUPLICATE: Final = b"\0"
 """Prefix of the item by which a unique index notes a key that several entries have. It is less than all others."""
 _LEFT_OUT: Final = b""
-"""Stands for the item of a record with None in its key."""
+"""Stands for the item of a record with None in the index's first field."""
+_NONE: Final = b"\0"
+"""The sort key of None in a later field."""
+ABOVE_NONE: Final = b"\1"
+"""Greater than that, and less than the sort key of any value."""
 
 
 class IndexState(msgspec.Struct, array_like=True):
@@ -70,6 +74,13 @@ def comparable(value: Any) -> Any:
     if isinstance(value, float | Decimal):
         place_of(value)
     return tuple(map(comparable, value)) if isinstance(value, tuple) else value
+
+
+def _position_of(key: tuple[Any, ...]) -> bytes:
+    """Return the sort key of a record's fields. None in a later field comes first, so a prefix finds the record."""
+    if None not in key:
+        return sort_key(key)
+    return _LEFT_OUT if key[0] is None else b"(%b\0" % b"".join(_NONE if one is None else sort_key(one) for one in key)
 
 
 class Indexes:
@@ -188,16 +199,17 @@ class IndexTree:
         """Index an entry under the fields of *record*. Raises TypeError or ValueError before it changes anything."""
         fields, state, items = self.definition.read(record), self.state, self._indexes.items_of(place)
         key = comparable(fields if len(self.definition.fields) > 1 else (fields,))
-        position, old = _LEFT_OUT if None in key else sort_key(key), items.get(state.prefix)
+        position, old = _position_of(key), items.get(state.prefix)
         if old is None or not (old.startswith(position) if position else old == _LEFT_OUT):
             item, offset = self._item_of(place, key, position)
             if not state.prefix:
                 state.prefix = self.btree.prefix = new_prefix(self._map._rows)
             self._remove(old or _LEFT_OUT)
-            self._insert(item, offset, position)
+            is_unique = self.definition.is_unique and None not in key  # as in SQL, None is no duplicate
+            self._insert(item, offset, position, is_unique=is_unique)
             self._indexes.put_item(place, items | {state.prefix: item})
             self.has_changed = True
-            if is_change and position and self.definition.is_unique:
+            if is_change and is_unique:
                 self._claimed.add(position)
         if is_change:
             self.seen[place] = fields
@@ -261,7 +273,8 @@ class IndexTree:
         if len(position) > _KEY_BYTES_MAX:
             raise ValueError(f"a key of {self.definition.title} has more than {_KEY_BYTES_MAX:,} bytes: shorten it")
         if self.state.prefix:
-            refuse_incomparable(key, self.btree, self.definition.title)
+            values = tuple(takewhile(lambda one: one is not None, key)) if None in key else key
+            refuse_incomparable(values, self.btree, self.definition.title)
         own = self._map._keys[place] if place in self._map._keys else self._map._key(place, self._map._known(place))
         tie_break = b"~"
         with suppress(TypeError):  # the keys of a Map need no order
@@ -271,10 +284,10 @@ class IndexTree:
     def _holders(self, position: bytes) -> list[tuple[bytes, int]]:
         return list(islice(self.btree.scan(position, position + END, False), 3))
 
-    def _insert(self, item: bytes, offset: int, position: bytes) -> None:
+    def _insert(self, item: bytes, offset: int, position: bytes, *, is_unique: bool) -> None:
         if item:
             self.btree.insert(item, offset)
-            if self.definition.is_unique and len(self._holders(position)) == 2:
+            if is_unique and len(self._holders(position)) == 2:
                 self.btree.insert(_DUPLICATE + position, 0)
                 self.state.duplicates += 1
             self.state.allocated = self.btree.allocated
