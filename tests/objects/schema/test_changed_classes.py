@@ -318,6 +318,61 @@ def test_a_migration_is_corrected_through_a_class_that_it_uses(bank, target, is_
     assert bank["a"].show(f"{value}.name") == "'PAID'"
 
 
+RENUMBERED = {
+    "a field": ("x: State = State.PAID", "def upgrade(self, old): self.x = State(old['x'])", "self.x"),
+    "Any": ("x: list = [State.PAID]", "def upgrade(self, old): self.x = [State(old['x'][0])]", "self.x[0]"),
+    "entries": (
+        "x: quorate.Log[State] = quorate.Log([State.PAID])",
+        "@staticmethod\ndef upgrade_x(old): return State(old)",
+        "self.x[0]",
+    ),
+}
+TWO_STATES, THREE_STATES = head(STATE.format("")), head(STATE.format("    DRAFT = auto()\n"))
+
+
+@pytest.mark.parametrize("is_migrated_first", [False, True])
+@pytest.mark.parametrize("place", RENUMBERED)
+def test_an_enum_is_renumbered_before_or_after_a_migration_but_not_with_it(bank, place, is_migrated_first):
+    field, migration, value = RENUMBERED[place]
+    bank.switch(field, TWO_STATES)
+    bank["a"].do("pass")
+    with pytest.raises(ValueError, match=r"`State\.OPEN` has another value"):
+        bank.switch(f"{field}\n{migration}", THREE_STATES)
+    bank.switch(*((f"{field}\n{migration}", TWO_STATES) if is_migrated_first else (field, THREE_STATES)))
+    bank.switch(f"{field}\n{migration}", THREE_STATES)
+    bank.restart()
+    assert bank["a"].show(f"{value}.name") == "'PAID'"
+
+
+def test_a_corrected_migration_does_not_get_an_enum_that_was_renumbered_since(bank):
+    body = "x: State = State.PAID\n@quorate.migration('m')\ndef upgrade(self, old): self.x = State(old['x'] + {})"
+    bank.switch("x: State = State.PAID", TWO_STATES)
+    bank.switch(body.format(9), TWO_STATES)
+    bank.switch(body.format(9), THREE_STATES)
+    with pytest.raises(ValueError, match="has another value"):
+        bank.switch(body.format(0), THREE_STATES)
+    bank.switch(body.format(0), TWO_STATES)
+
+
+def test_a_migration_copies_the_keys_of_a_renumbered_enum(bank):
+    bank.switch("x: quorate.Map[State, int] = quorate.Map()", TWO_STATES)
+    bank["a"].do("self.x[State.PAID] = 5")
+    body = "y: quorate.Map[State, int] = quorate.Map()\ndef upgrade(self, old): self.y.update(old['x'].items())"
+    bank.switch(body, THREE_STATES)
+    assert bank["a"].show("self.y[State.PAID]") == "5"
+
+
+def test_a_migration_of_format_6_still_gets_the_former_values(bank):
+    bank.state_format, body = 6, "x: int = 0\ndef upgrade(self, old): self.x = int(old['x'])"
+    bank.switch("x: State = State.PAID", TWO_STATES)
+    bank["a"].do("pass")
+    bank.switch(body, THREE_STATES)
+    bank.state_format = 7
+    for comment in ("", "  # the next version"):
+        bank.switch(body + comment, THREE_STATES)
+    assert bank["a"].show("self.x") == "2"
+
+
 def test_a_field_that_a_kept_migration_dropped_does_not_come_back(bank):
     upgrade = "cents: int = 0\ndef upgrade(self, old): self.cents = 100 * old['n']"
     for name in ("used", "asleep"):

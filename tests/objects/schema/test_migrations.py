@@ -871,6 +871,7 @@ def test_what_a_migration_moves_keeps_its_names(bank_of):
     moved = (
         "y: Entry | None = None\nd: Colour | None = None\ndef upgrade(self, old): self.y, self.d = old['x'], old['c']"
     )
+    bank.state_format = 6  # which lets a migration get a renumbered enum
     bank.switch(moved, head)
     assert bank["a"].show("self.y, self.d.name") == "(Entry(lon=2, lat=48), 'RED')"
 

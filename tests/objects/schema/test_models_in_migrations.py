@@ -4,6 +4,7 @@ from contextlib import nullcontext
 
 import pytest
 
+from quorate.messages.access import STATE_FORMAT
 from quorate.objects.schema.migrations import CATALOGUE, read_catalogue
 from support.objects.migrations import HEAD
 
@@ -53,14 +54,16 @@ FIELDS = "txs: quorate.Log[Tx | Plain] = quorate.Log()\nlast: Tx | Plain | None 
 
 @pytest.fixture
 def migrated(bank_of):
-    def migrated(made, head, legs=LEGS):
+    def migrated(made, head, legs=LEGS, state_format=STATE_FORMAT):
         bank = bank_of("pass")
+        bank.state_format = state_format
         bank.switch(FIELDS, CLASSES + HEAD)
         tx = f"Tx(legs={{'a': {legs}}})"
         bank["a"].do(f"self.txs.append({tx}); self.last = {tx}")
         migrations = f"@staticmethod\ndef upgrade_txs(old): return {made}\n"
         migrations += "def upgrade(self, old): self.last = self.upgrade_txs(old['last'])"
         bank.switch(FIELDS + migrations, head + HEAD)
+        bank.state_format = STATE_FORMAT
         return bank["a"]
 
     return migrated
@@ -78,7 +81,7 @@ def migrated(bank_of):
     ],
 )
 def test_values_from_old_keep_their_classes(migrated, made):
-    account = migrated(made, RENUMBERED)
+    account = migrated(made, RENUMBERED, state_format=6)  # which lets a migration get a renumbered enum
     assert account.show("self.txs[0].legs['a']") == account.show("self.last.legs['a']") == account.show(LEGS)
 
 

@@ -4,19 +4,23 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from enum import Enum
-from itertools import product
-from operator import itemgetter
+from functools import partial
+from itertools import product, zip_longest
+from operator import attrgetter, itemgetter
 from types import NoneType
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from quorate import features
 from quorate.objects.containers.names import Names
 from quorate.objects.declaration.classes import ClassInfo
+from quorate.objects.declaration.fingerprints import name_of_migration
 from quorate.objects.declaration.inherited_migrations import objections_to
 from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.rows import Rows
+from quorate.objects.schema.type_schemas import records_in, type_schema_of
 from quorate.objects.storage import timers
 from quorate.objects.storage.stored import StoredClass
 from quorate.objects.values import codec
@@ -43,6 +47,8 @@ def losses_of_upgrade(rows: Rows, before: ClassRegistry, after: ClassRegistry, s
             yield stored.info.problem or stored.info.unsorted_loop
     if before.began_in_format_2:
         yield from _misread_without_types(before, after)
+    if state_format >= features.ENUMS_IN_MIGRATIONS:
+        yield from _misread_by_migrations(before, after)
     yield from _stranded_timers(rows, before, after)
 
 
@@ -105,6 +111,48 @@ def _migrations_of_bases(before: ClassRegistry, after: ClassRegistry) -> Iterato
 def _has_new_migration(stored: StoredClass, before: ClassRegistry) -> bool:
     known = before.classes[stored.name].info.migrations.items() if stored.name in before.classes else ()
     return any(one not in known for one in stored.info.migrations.items())
+
+
+def _misread_by_migrations(before: ClassRegistry, after: ClassRegistry) -> Iterator[str]:
+    """Report the new or corrected migrations that would get a renumbered enum. `old` has a member's former value, and
+    nothing shows whether the code takes it for that, as `== 2` does, or for a present one, as `State(...)` does."""
+    for stored in (one for one in after.classes.values() if one.name in before.classes):
+        accepted = before.classes[stored.name].history.migrations
+        for migration, earlier in zip_longest(stored.history.migrations, accepted):
+            if migration.replaced is None or (earlier is not None and earlier.version == migration.version):
+                continue
+            for old in stored.in_version(stored, migration.replaced, partial(_enums_in_old, target=migration.target)):
+                if member := _member_with_other_value(old, stored.scope):
+                    yield (
+                        f"`{member}` has another value, which {stored.name}.{name_of_migration(migration.target)} "
+                        "could misread in `old`: keep the former values in this version, and change them in the next"
+                    )
+
+
+def _enums_in_old(stored: StoredClass, target: str) -> list[Layout]:
+    """Return the enums whose members a migration may get as values. The keys of a Map keep their classes."""
+    info, found = stored.info, set[type]()
+    for name in (name for name in info.types if target in ("", name)):
+        declared = (info.types[name].parts or (ANY,))[-1] if name in info.containers else info.types[name]
+        found.update(classes_of([declared, *records_in(declared, info.classes).values()]))
+        found.update(info.classes if type_schema_of(declared, info.classes).is_open() else ())
+    if not target and not all(map(str.isupper, info.unannotated)):  # any but a constant may be assigned a member
+        found.update(info.classes)
+    enums = (layout for layout in map(layout_of, found) if layout is not None and layout.base is Enum)
+    return sorted(enums, key=attrgetter("name", "module"))
+
+
+def _member_with_other_value(old: Layout, scope: Scope) -> str | None:
+    """Return a member that has another value in *scope*, even if its enum was renamed. A named combination of flags is
+    left out: it may gain a flag, and its former value still means the same ones."""
+    names = old.name, *(scope.later_names(old.name, old.module) or ())
+    members = list(cast(type[Enum], old.cls))
+    for new, member in product(filter(None, (scope.find(name, old.module) for name in names)), members):
+        with suppress(TypeError):  # a value that cannot be stored
+            same = new.cls.__members__.get(member._name_) if new.base is Enum else None
+            if same is not None and codec.write(same._value_) != codec.write(member._value_):
+                return f"{new.name}.{member._name_}"
+    return None
 
 
 def _misread_without_types(before: ClassRegistry, after: ClassRegistry) -> Iterator[str]:
