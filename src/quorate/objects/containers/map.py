@@ -38,7 +38,7 @@ from quorate.objects.values.floats import refuse_floats
 from quorate.objects.values.forms import EVERY_SECOND, Form, add_form, paired, pairs_in_a_row
 from quorate.objects.values.hints import VARIABLE, TypeMismatch
 from quorate.objects.values.instances import StandIn, member_name, parts_of
-from quorate.objects.values.keys import OWN_PLACE, changed_classes, lookalikes, marks_of, place_of
+from quorate.objects.values.keys import OWN_PLACE, changed_classes, lookalikes, marks_of, members_in, place_of
 from quorate.objects.wire import calls
 
 _Key = TypeVar("_Key")
@@ -246,7 +246,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         if entry is None or entry.key is None or (not entry.key and type(key) in OWN_PLACE):
             return place, entry
         other = self._key(place, entry)
-        if other == key or (is_untyped and not (_is_member(key) and _is_member(other))):
+        if other == key or (is_untyped and not _have_other_members(key, other)):
             return place, entry
         if is_to_be_set:
             names = f"a {_class_name(key)} and a {_class_name(other)}"
@@ -271,10 +271,13 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         for one in (key, self._contents.key.adapt(key)):
             with suppress(TypeError, OverflowError, ValueError):
                 entry = self._entry(head, place := calls.encode(one))
-                if entry is not None and (entry.key is None or self._contents.key is VARIABLE):
+                if entry is not None and entry.key is None:
+                    return place, entry
+                if entry is not None and self._contents.key is VARIABLE and _may_stand_in(entry.key or place, place):
                     return place, entry
                 meant = self._rows.get(self._prefix(head) + ALIAS + place)
-                if meant is not None and parts_of(key) is None:  # two classes with equal fields have one alias
+                # Two classes with equal fields have one alias.
+                if meant is not None and parts_of(key) is None and _may_stand_in(codec.write(key), place):
                     return meant, self._known(meant)
         return None
 
@@ -432,6 +435,19 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
 def _as_dict(other: Any) -> dict[Any, Any]:
     """Copy a `Map` to a `dict`. Other mappings are kept, as they may decide a result's class, like `defaultdict`."""
     return other.copy() if isinstance(other, Map) else cast(dict[Any, Any], other)
+
+
+def _may_stand_in(written: bytes, plain: bytes) -> bool:
+    """Whether an encoded key may stand for another with the same *plain* form. Only that form itself may, which is all
+    that JSON can send: `[1]` finds `(1,)` or `frozenset([1])`, but these do not find each other."""
+    return written == plain or not has_feature(features.DISTINCT_KEYS)
+
+
+def _have_other_members(key: Any, other: Any) -> bool:
+    """Whether two unequal keys with one place differ in an enum's member, rather than one having its plain value."""
+    if not has_feature(features.DISTINCT_KEYS):
+        return _is_member(key) and _is_member(other)
+    return any(one != two for one, two in zip(members_in(key), members_in(other), strict=False) if one and two)
 
 
 def _is_member(key: Any) -> bool:

@@ -95,6 +95,19 @@ def _named_in(key: Any) -> Iterator[tuple[str, Enum]]:
     return ((name, member) for name, member in names if any(member is one for one in members))
 
 
+def members_in(key: Any) -> Iterator[tuple[str, str | None] | None]:
+    """Yield the class and name of each part of a key that is an enum's member, and None for any other part."""
+    if isinstance(key, tuple | list | frozenset | set):
+        for part in sorted(key, key=place_of) if isinstance(key, frozenset | set) else key:
+            yield from members_in(part)
+    elif (parts := parts_of(key)) is None or not (fields := parts.attributes):
+        yield None
+    elif parts.base:
+        yield (parts.name, fields[MEMBER]) if MEMBER in fields else None
+    else:
+        yield from members_in([fields.get(name) for name in _compared(key, fields)])
+
+
 def changed_classes(marks: Sequence[Mark], stored: Mapping[str, int], renamed: Renamed) -> Iterator[str]:
     """Yield the key's classes that were changed or renamed since the *stored* checksums were taken."""
     for mark in marks:
