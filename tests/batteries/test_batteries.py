@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 import quorate
+from quorate.testing import LocalCluster
 
 SECOND = 1_000_000
 
@@ -166,3 +167,21 @@ def test_a_queue_refuses_an_item_that_no_reply_could_deliver(replica_of: Callabl
         assert jobs.size() == 0
     assert 0 < len(refusals) < len(sizes)
     assert all("put its key" in one for one in refusals)
+
+
+@quorate.replicated
+class Settings(quorate.Dict[str, str | None]):
+    @quorate.reads
+    def get(self, key: str) -> str | None:
+        value = None if key == "password" or key not in self else self[key]
+        return value and value.upper()
+
+
+@pytest.mark.parametrize("is_multi_party", [False, True])
+def test_a_subscript_shows_no_value_that_an_overriding_get_hides(is_multi_party: bool) -> None:
+    settings = LocalCluster(settings={"multi_party": is_multi_party}).open(Settings, "s")
+    settings["password"], settings["colour"], settings["size"] = "secret", "red", None
+    assert (settings["colour"], settings["size"]) == ("RED", None)
+    for key in ("password", "absent"):
+        with pytest.raises(KeyError):
+            settings[key]

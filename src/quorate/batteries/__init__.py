@@ -28,6 +28,7 @@ import quorate
 from quorate.batteries.blocking import (
     Leased,
     in_steps,
+    is_overridden,
     of_client,
     or_else,
     sent_as,
@@ -124,7 +125,13 @@ class Dict(Generic[K, V]):
         value = yield quorate.call(self.get, key)
         if value is not None or not method_of(self.set).types["value"].fits(None):
             return [] if value is None else [value]
-        return [value for other, value in (yield quorate.call(self.items)) if other == key]
+        try:
+            stored = [(yield quorate.call(self.__getitem__, key))]
+        except KeyError:
+            return []
+        except LookupError:
+            stored = [value for other, value in (yield quorate.call(self.items)) if other == key]
+        return [value for value in stored if value is None or not is_overridden(self, Dict.get)]  # it may hide a value
 
     def _get_item(self, key: K) -> Steps[V]:
         for value in (yield from self._found(key)):
@@ -141,7 +148,7 @@ class Dict(Generic[K, V]):
         if not (yield quorate.call(self.delete, key)):
             raise KeyError(key)
 
-    @or_else(_get_item)
+    @or_else(_get_item, through=get)
     @quorate.reads
     def __getitem__(self, key: K) -> V:
         return self.entries[key]

@@ -37,6 +37,7 @@ from quorate.objects.proxy.opened import (
     call,
     cluster_of,
     give_back_call,
+    method_of,
     wait_call,
 )
 
@@ -99,13 +100,22 @@ def sent_as(other: Callable[..., Any]) -> Callable[[_Function], _Function]:
     return in_steps(steps)
 
 
-def or_else(public: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function]:
-    """Decorate a method so that clients fall back to the steps *public* if `multi_party` closes it."""
+def is_overridden(opened: object, method: Callable[..., Any]) -> bool:
+    """Whether the class of an opened object overrides a battery's method."""
+    return method_of(getattr(opened, method.__name__)).function is not method
+
+
+def or_else(
+    public: Callable[..., Steps[Any]], *, through: Callable[..., Any] | None = None
+) -> Callable[[_Function], _Function]:
+    """Decorate a method so that clients fall back to the steps *public* if `multi_party` closes it, or if a subclass
+    overrides the method *through*, which these steps call."""
 
     def mark(function: _Function) -> _Function:
         def steps(opened: Any, *arguments: Any) -> Steps[Any]:
             try:
-                return (yield call(getattr(opened, function.__name__), *arguments))
+                if through is None or not is_overridden(opened, through):
+                    return (yield call(getattr(opened, function.__name__), *arguments))
             except LookupError as error:
                 if not _is_unknown_method(error):
                     raise
