@@ -37,6 +37,10 @@ class Bell:
     def who(self) -> tuple[str, float]:
         return quorate.caller(), quorate.random().random()
 
+    @quorate.allows("read")
+    def _is_public(self) -> bool:
+        return True
+
 
 @quorate.replicated
 class Tally:
@@ -47,6 +51,10 @@ class Tally:
         if self.count < 0:
             raise ValueError("below zero")
         return self.count
+
+    @quorate.allows("read")
+    def _is_public(self) -> bool:
+        return True
 
 
 def test_it_has_the_interface_of_a_client_and_the_real_codec():

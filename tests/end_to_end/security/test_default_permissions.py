@@ -19,6 +19,10 @@ class Auction:
     count = 0
     _bids: dict[str, int] = {}
 
+    @quorate.allows("read")
+    def _is_public(self) -> bool:
+        return True
+
     def bid(self, amount: int) -> None:
         self.count += 1
         self._bids[quorate.caller()] = amount

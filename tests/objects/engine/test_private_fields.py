@@ -3,6 +3,7 @@
 import copy
 import pickle
 import sys
+from contextlib import suppress
 from dataclasses import dataclass
 
 import pytest
@@ -24,6 +25,10 @@ class Auction:
     _last = ""
     _STEP = 5
 
+    @quorate.allows("read")
+    def _is_public(self) -> bool:
+        return True
+
     def bid(self, bidder: str, amount: int) -> None:
         self.count += 1
         self._best, self.__reserve, self._last = amount, amount, bidder
@@ -31,14 +36,11 @@ class Auction:
 
 @quorate.replicated
 class Diary:
-    _text: str = ""
+    text: str = "secret"
 
-    @quorate.allows("read")
-    def _is_owner(self) -> bool:
-        return quorate.caller_owner() == "oslo"
-
-    def write(self, text: str) -> None:
-        self._text = text
+    @quorate.reads
+    def read(self) -> str:
+        return self.text if quorate.caller_owner() == "oslo" else ""
 
 
 def test_a_watched_copy_has_no_private_fields_and_no_defaults_for_them(quorate_cluster):
@@ -62,12 +64,13 @@ def test_private_fields_do_not_leave_the_replicas(replica_of, has_types):
     assert (730).to_bytes(2) not in answer
 
 
-def test_a_class_that_chooses_its_readers_shows_them_everything(quorate_cluster):
-    oslo, lima = (quorate_cluster.client(name, owner=name) for name in ("oslo", "lima"))
-    oslo.open(Diary, "d").write("secret")
-    assert next(oslo.watch(oslo.open(Diary, "d")))._text == "secret"
-    with pytest.raises(PermissionError):
-        next(lima.watch(lima.open(Diary, "d")))
+def test_a_watch_shows_no_field_that_a_method_keeps_from_its_caller(quorate_cluster):
+    lima = quorate_cluster.client("lima", owner="lima")
+    for client in (lima, quorate_cluster):
+        with pytest.raises(PermissionError, match="the classes ask who calls them"):
+            next(client.watch(client.open(Diary, "d")))
+    assert next(lima.watch(quorate.call(lima.open(Diary, "d").read))) == ""
+    assert next(lima.watch(lima.open(quorate.Counter, "hits"))).total == 0
 
 
 def test_a_local_cluster_guards_deletions_too(quorate_cluster):
@@ -111,19 +114,22 @@ def test_the_rules_begin_with_the_first_version_of_format_7(folder):
 
     def try_both():
         bank["a"].do("self._pin = 1234")
-        seen = vars(bank.together(watched_call(bank["a"]))[0])
-        try:
-            return seen, bank.delete(bank["a"])
-        except PermissionError:
-            return seen, False
+        seen, is_deleted = None, False
+        with suppress(PermissionError):
+            seen = vars(bank.together(watched_call(bank["a"]))[0])
+        with suppress(PermissionError):
+            is_deleted = bank.delete(bank["a"])
+        return seen, is_deleted
 
     for bank.state_format in (6, 7):
         assert try_both() == ({"_pin": 1234}, True)
+    assert "a watch of its fields needs" in str(bank.plan(f"{body}  # the next version", head).changes)
     bank.switch(f"{body}  # the next version", head)
-    assert try_both() == ({}, False)
+    assert not bank.plan(f"{body}  # a third version", head).changes
+    assert try_both() == (None, False)
     bank.restart()
-    assert try_both() == ({}, False)
+    assert try_both() == (None, False)
     bank.switch(body)
     assert try_both() == ({}, True)
-    bank.switch(f'{body}\n@quorate.allows("delete")\ndef _may(self): return True', head)
+    bank.switch(f'{body}\n@quorate.allows("delete")\n@quorate.allows("read")\ndef _may(self): return True', head)
     assert try_both() == ({}, True)

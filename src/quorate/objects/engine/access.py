@@ -1,4 +1,4 @@
-"""Which calls a client may send, and which objects it may delete. `permissions` has the decorators for these rules."""
+"""Which calls a client may send, and which objects it may watch or delete. `permissions` has the decorators."""
 
 from __future__ import annotations
 
@@ -12,12 +12,16 @@ from quorate.objects.declaration.classes import ClassInfo
 from quorate.objects.declaration.methods import Method
 from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.inspection import SHOW
+from quorate.objects.engine.permissions import BuiltIn
 from quorate.objects.storage.stored import StoredClass
 from quorate.objects.wire.calls import Call
 
 _NEEDS_CHECK: Final = 'the administrators can approve a version with `@quorate.allows("delete")`'
 _HAS_RULES: Final = (
     'the classes ask who calls them, so only an administrator may, unless the class has `@quorate.allows("delete")`'
+)
+_MAY_HIDE: Final = (
+    'the classes ask who calls them, so watch a method with `@quorate.reads`, or add `@quorate.allows("read")`'
 )
 
 
@@ -49,8 +53,12 @@ def _refuse_if_kept(registry: ClassRegistry, info: ClassInfo, name: str) -> None
             raise PermissionError(f"{keeper} keeps {info.name} {name!r} from direct use: call {keeper}")
 
 
-def why_not_deletable(registry: ClassRegistry, info: ClassInfo, authority: Authority, context: Context) -> str | None:
-    """Return why this client may not delete an object whose class has no `allows("delete")`, or None if it may."""
+def why_not_allowed(
+    registry: ClassRegistry, info: ClassInfo, operation: BuiltIn, authority: Authority, context: Context
+) -> str | None:
+    """Return why this client may not read or delete an object whose class has no `allows` for that, or else None."""
+    if operation == "read":
+        return _MAY_HIDE if registry.has_caller_rules and not info.is_battery else None
     if authority.is_multi_party:
         remedy = "no ready-made class does" if info.is_battery else _NEEDS_CHECK
         return f"with multi_party the class must allow it, and {remedy}"

@@ -59,7 +59,7 @@ class ClassRegistry:
         self.has_plain_records: Final = state_format >= features.PLAIN_RECORDS and not is_lenient
         """Whether the rules for records apply. In a version of format 2 a value has its type only once it is stored."""
         self.has_caller_rules: Final = has_caller_rules
-        """Whether the classes may have rules about their callers, which a deletion or a shortcut would get around."""
+        """Whether the classes may have rules about their callers, which a built-in call would get around."""
         self._use: Final = use
         self.checks_of: Final = cache(checks_of)
         self.began_in_format_2: Final = catalogue.lenient is not None
@@ -70,7 +70,7 @@ class ClassRegistry:
         """The error raised if a migration's code version is missing here. Saved in case the method catches it."""
         self.scope: Final = self._scope_of(infos)
         self._marking: Final = MarkingScope(homes=catalogue.homes, renamed=catalogue.renamed)
-        exact = self._scope_of(infos, is_exact=True)
+        exact = self._scope_of(infos, is_for_batteries=True)
         self.own_packages: Final = _packages_of(infos)
         self.classes: Final[dict[str, StoredClass]] = {}
         """The classes by storage name."""
@@ -131,10 +131,9 @@ class ClassRegistry:
         """Whether JSON calls omit a model's fields with `exclude=True`."""
         return self.catalogue.version_format >= features.EXCLUDED_FIELDS or self.has_plain_records
 
-    def hides(self, info: ClassInfo, field: str) -> bool:
-        """Whether a raw read leaves out a field. A class with `allows("read")` chooses its readers itself."""
-        is_private = field.startswith("_") and self.catalogue.version_format >= features.HIDDEN_FIELDS
-        return is_private and not self.checks_of(info.cls, "read")
+    def hides(self, field: str) -> bool:
+        """Whether a raw read leaves out a field."""
+        return field.startswith("_") and self.catalogue.version_format >= features.HIDDEN_FIELDS
 
     @property
     def has_separate_draws(self) -> bool:
@@ -308,14 +307,21 @@ class ClassRegistry:
         gone: Renamed = {f"{module}:{name}": [] for name, home in lacking for module in home}
         return Scope(classes, homes=homes, renamed=gone | self.catalogue.renamed, finds_origins=self.has_plain_records)
 
-    def _scope_of(self, infos: Mapping[str, ClassInfo], *, is_exact: bool = False) -> Scope:
+    def _scope_of(self, infos: Mapping[str, ClassInfo], *, is_for_batteries: bool = False) -> Scope:
         classes = [cls for info in infos.values() for cls in info.classes]
         if self.catalogue.version_format >= features.TEXT_VALUES or self.has_plain_records:
             classes += (cls for info in infos.values() if not info.is_battery for cls in pydantic_types_in(info))
         if self.has_plain_records:
             classes += (cls for info in infos.values() if not info.is_battery for cls in classes_named_in(info))
-        homes, renamed = self.catalogue.homes, self.catalogue.renamed
-        return Scope(classes, is_exact=is_exact, homes=homes, renamed=renamed, finds_origins=self.has_plain_records)
+        return Scope(
+            classes,
+            is_exact=is_for_batteries,
+            homes=self.catalogue.homes,
+            renamed=self.catalogue.renamed,
+            finds_origins=self.has_plain_records,
+            # The batteries have no migration that could copy the former field.
+            refuses_renames=is_for_batteries and self.catalogue.version_format >= features.RENAMES_IN_BATTERIES,
+        )
 
 
 def _in_own_context(run: Callable[[StoredClass], Any], stored: StoredClass) -> Any:

@@ -28,7 +28,7 @@ from quorate.objects.declaration.builtin_methods import DELETE, EVERY, FIELDS, H
 from quorate.objects.declaration.classes import unassigned
 from quorate.objects.declaration.enforcement import unchanged_fields
 from quorate.objects.declaration.methods import Method
-from quorate.objects.engine.access import refuse_unless_auditing, refuse_unless_open, why_not_deletable
+from quorate.objects.engine.access import refuse_unless_auditing, refuse_unless_open, why_not_allowed
 from quorate.objects.engine.arguments import read_arguments
 from quorate.objects.engine.class_registry import ClassRegistry
 from quorate.objects.engine.dispatch import method_of
@@ -238,8 +238,8 @@ class Execution:
     def _refuse_unless_allowed(self, stored: StoredClass, name: str, operation: BuiltIn) -> None:
         checks = self._registry.checks_of(stored.info.cls, operation)
         refusal = f"this client may not {operation} {stored.info.name} {name!r}"
-        if not checks and operation == "delete":
-            why = why_not_deletable(self._registry, stored.info, self._service.authority, self._context)
+        if not checks:
+            why = why_not_allowed(self._registry, stored.info, operation, self._service.authority, self._context)
             if why is not None:
                 raise PermissionError(f"{refusal}: {why}")
         for check in checks:
@@ -475,7 +475,7 @@ class Execution:
         own = self._use(stored, name).__dict__
         fields = {name: own[name] for name in stored.info.fields if name not in stored.info.containers}
         fields |= {name: own[name] for name in own if has_types and name in stored.info.unannotated}
-        hidden = [name for name in fields if self._registry.hides(stored.info, name)]
+        hidden = [name for name in fields if self._registry.hides(name)]
         fields = {name: value for name, value in fields.items() if name not in hidden}
         if not has_types:
             from quorate.legacy.format_2.classes import in_format_2

@@ -27,9 +27,10 @@ def allows(operation: BuiltIn) -> Callable[[_Check], _Check]:
     """Mark the method that decides whether the caller may `"delete"` an object, or `"read"` and watch its raw fields.
 
     The method takes only `self`, changes nothing, and returns True to allow the operation. Otherwise the caller gets
-    PermissionError, or the method's own exception. Without such a method, a reader gets only the fields that do not
-    begin with `_`. A writer may then delete the object, unless the code names `caller` or `caller_owner`, which leaves
-    that to administrators, or the setting `multi_party` is on.
+    PermissionError, or the method's own exception. No watch shows the fields that begin with `_`.
+
+    Without such a method, readers may watch and writers may delete. But if the code names `caller` or `caller_owner`,
+    nobody may watch the fields, and only administrators may delete. With the setting `multi_party`, nobody may delete.
 
     Example: `@quorate.allows("delete")` above `def _is_settled(self) -> bool: return self.balance == 0`
     """

@@ -16,6 +16,7 @@ from quorate.objects.declaration.fingerprints import constants_of, name_of_migra
 from quorate.objects.determinism.static_analysis import mistakes_in
 from quorate.objects.engine.declarations import unenforceable, unsupported_annotations
 from quorate.objects.engine.losses import hidden_by_properties
+from quorate.objects.engine.permissions import checks_of, names_caller
 from quorate.objects.schema.class_attributes import removed_attributes, unannotated_attributes
 from quorate.objects.schema.migrations import Catalogue, History, likely_mistakes, updated
 from quorate.objects.schema.near_misses import misplaced
@@ -86,7 +87,7 @@ def plan_upgrade(
     for member in _removed_members(before, after):
         changes.append(f"{member}: member removed")
         losses.append(f"stored values with `{member}` could not be read: keep that name as an alias, or migrate them")
-    changes += _new_rules(before, after, own.values())
+    changes += (*_new_rules(before, after, own.values()), *_closed_watches(before, after, sources, own.values()))
     if version == before.version and before.version_format < features.VERSION_FORMAT <= state_format:
         warnings.append(_OLD_RULES.format(version=version, state_format=state_format))
     found = mistakes_in(new_sources) if own and version != before.version else []
@@ -122,6 +123,16 @@ def _new_rules(before: Catalogue, after: Catalogue, infos: Iterable[ClassInfo]) 
             f"{cls.__name__}.{name}: no longer sent as JSON (exclude=True)" for name in sorted(excluded_fields(cls))
         )
     return changes
+
+
+def _closed_watches(
+    before: Catalogue, after: Catalogue, sources: Mapping[str, bytes], infos: Iterable[ClassInfo]
+) -> Iterator[str]:
+    """Name the classes whose objects cannot be watched any more, as the code names its caller."""
+    was_closed = before.version_format >= features.GUARDED_DELETION and names_caller(sources.values())
+    for info in infos if after.version_format >= features.GUARDED_DELETION and not was_closed else ():
+        if not (info.containers or checks_of(info.cls, "read")) and names_caller(info.sources.values()):
+            yield f'{info.name}: a watch of its fields needs `@quorate.allows("read")`, as the code names its caller'
 
 
 def unsorted_sets(infos: Mapping[str, ClassInfo]) -> list[str]:

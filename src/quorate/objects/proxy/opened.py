@@ -384,7 +384,7 @@ def _copy_without(cls: type, hidden: frozenset[str], fields: dict[str, Any]) -> 
 @cache
 def _class_without(cls: type, hidden: frozenset[str]) -> type:
     """Build a subclass, since an instance of *cls* would give the class's default for a field that it lacks."""
-    remedy = 'is hidden from watches: write a method that returns it, or add `@quorate.allows("read")`'
+    remedy = "is hidden from watches: write a method that returns it"
     names: dict[str, Any] = {
         name: Unreadable(AttributeError, f"{cls.__name__}.{name} {remedy}", getattr(cls, name, None)) for name in hidden
     }

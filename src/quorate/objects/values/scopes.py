@@ -70,7 +70,10 @@ class Scope:
         homes: Homes | None = None,
         renamed: Renamed | None = None,
         finds_origins: bool = True,
+        refuses_renames: bool = False,
     ) -> None:
+        self.refuses_renames: Final = refuses_renames
+        """Whether a record with a renamed field does not fit its class, rather than getting that field's default."""
         self._finds_origins: Final = finds_origins
         """Whether a generic model stands in for its unknown parametrisations: `Page` for `Page[str]`."""
         self._homes: Final = homes or {}
