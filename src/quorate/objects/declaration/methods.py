@@ -185,7 +185,7 @@ class Method:
         it may have been stored without types, or by a program whose `Job` is in another module.
         """
         is_battery = self.owner.__module__ == "quorate.batteries"
-        read = partial(codec.read_answer, scope=scope, refuses_renames=not is_battery)
+        read = partial(codec.read_answer, scope=scope)
         result, unfit = read(written) if self._given else read(written, is_as_declared=self.returns.fits)
         if self._given:
             result = self.returns.adapt(result, strictly=Strictly.BY_NAME)

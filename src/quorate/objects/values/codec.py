@@ -139,16 +139,15 @@ def read_answer(
     written: bytes | msgspec.Raw,
     scope: Scope,
     *,
-    refuses_renames: bool = True,
     is_as_declared: Callable[[Any], bool] = lambda _: True,
 ) -> tuple[Any, str]:
     """Decode a method's result or exception. Return the value, and the name of a record or enum member in it that does
     not match its local class ("" if all do).
 
-    Such records become placeholders. With *refuses_renames*, a renamed field counts as a mismatch. An unknown class
-    counts unless *is_as_declared* accepts the value.
+    Such records become placeholders. A renamed field counts as a mismatch. An unknown class counts unless
+    *is_as_declared* accepts the value.
     """
-    reader = _Reader(scope, refuses_renames=refuses_renames)
+    reader = _Reader(scope, refuses_renames=True)
     value = reader.read(written)
     return value, reader.mismatch or (reader.unknown if reader.unknown and not is_as_declared(value) else "")
 
@@ -413,7 +412,7 @@ class _Reader:
         records: list[Decoded] | None = None,
     ) -> None:
         self._scope = scope
-        self._refuses_renames = refuses_renames
+        self._refuses_renames = refuses_renames or scope.refuses_renames
         self._is_plain = is_plain
         self._repeated_max = repeated_max
         self._mutables: list[tuple[Any, int]] = []

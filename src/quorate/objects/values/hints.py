@@ -27,7 +27,8 @@ from quorate.objects.values import codec
 from quorate.objects.values.annotations import field_hints, hints_within
 from quorate.objects.values.forms import FORMS
 from quorate.objects.values.instances import MEMBER, Layout, Parts, StandIn, layout_of, parts_of
-from quorate.objects.values.records import field_annotations, is_model, is_typed_dict
+from quorate.objects.values.records import allows_extras, field_annotations, is_model, is_typed_dict
+from quorate.objects.values.renamed_fields import has_renamed_field
 from quorate.objects.values.scopes import Scope
 
 _BINARY: Final = (bytes, bytearray, memoryview)
@@ -75,7 +76,7 @@ class Strictly(Enum):
     NOT = auto()
     """Convert any value with matching fields or member name. State format 2 stored records as dictionaries."""
     BY_NAME = auto()
-    """Reject instances of a differently named class."""
+    """Reject instances of a differently named class, and records with a renamed field."""
     FULLY = auto()
     """Reject instances of another class, unless it may have been renamed. Convert a plain `dict` only if the record's
     constructor would do no more than assign its items.
@@ -429,6 +430,9 @@ class Record(Type):
             return value if made is None else made
         is_handmade = strictly is Strictly.FULLY and parts is None
         if not isinstance(found, dict) or (is_handmade and self._needs_constructor(found)):
+            return value
+        is_renamed = strictly is Strictly.BY_NAME and layout and has_renamed_field(layout, Parts("", "", found))
+        if is_renamed and not (parts is None and allows_extras(self.cls)):  # a `dict` has extras among its fields
             return value
         fields = {name: self._adapt_field(name, item, strictly) for name, item in found.items()}
         if isinstance(value, dict if layout is None else self.cls) and all(fields[one] is found[one] for one in found):
