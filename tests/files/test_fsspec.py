@@ -14,7 +14,9 @@ import time
 import tracemalloc
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from gzip import GzipFile, decompress
 from hashlib import sha256
+from io import BufferedWriter
 from itertools import count
 from pathlib import Path
 from random import Random
@@ -65,9 +67,32 @@ with fs.open("parent", "wb") as file:
         os._exit(0)
     assert os.waitpid(child, 0)[1] == 0 and not fs.exists("parent")
     file.write(b" and after")
+"""
+LEFT_OPEN = """
+import atexit, gzip, io, sys, zipfile
+import fsspec
 
-forgotten = fs.open("forgotten", "w")
-forgotten.write("text")
+options = {"client": sys.argv[1], "volume": sys.argv[2]}
+fs = fsspec.filesystem("quorate", **options)
+@atexit.register
+def finish():  # a function puts the globals into a reference cycle, which is freed after `sys.modules` is emptied
+    text.write(" and more")
+text, appended, binary = fs.open("text", "w"), fs.open("appended", "a"), fs.open("binary", "wb")
+compressed = fs.open("compressed.gz", "w", compression="gzip")
+by_url = fsspec.open("quorate://by_url.gz", "w", compression="gzip", **options).open()
+wrapped = io.TextIOWrapper(inner := fs.open("wrapped", "wb"))
+gzipped = gzip.GzipFile(fileobj=(beneath := fs.open("gzipped.gz", "wb")), mode="wb")
+for file in (text, appended, compressed, by_url, wrapped):
+    file.write("text")
+for file in (binary, gzipped):
+    file.write(b"text")
+archive = zipfile.ZipFile(fs.open("archive", "wb"), "w")
+archive.writestr("member", "text")
+fs.transaction.start()
+uncommitted = fs.open("uncommitted", "wb")
+fs._intrans = False
+large = fs.open("large", "wb")
+large.write(b"x" * 6_000_000)
 """
 
 
@@ -178,10 +203,58 @@ def test_another_process_uses_pandas_a_pickle_and_a_fork(rig, volume, fs):
     command = [sys.executable, "-c", PROGRAM, rig.client, volume]
     done = subprocess.run(command, input=pickle.dumps(fs), stderr=subprocess.PIPE, timeout=4 * SECONDS, check=False)
     assert done.returncode == 0, done.stderr
-    assert done.stderr.startswith(b"quorate: writing /forgotten has failed: the interpreter is exiting")
     lines = fs.read_text("sales/2026.csv", encoding="utf-8").splitlines()
     assert (len(lines), lines[0], lines[-1]) == (1002, "city,sold", "Köln,0")
     assert fs.cat(["/child", "/parent"]) == {"/child": b"city", "/parent": b"before and after"}
+
+
+def test_files_that_are_open_at_exit_are_stored(rig, volume, fs):
+    command = [sys.executable, "-c", LEFT_OPEN, rig.client, volume]
+    done = subprocess.run(command, stderr=subprocess.PIPE, timeout=4 * SECONDS, check=False)
+    assert (done.returncode, done.stderr) == (0, b"")
+    for name in ("appended", "binary", "compressed.gz", "by_url.gz", "wrapped", "gzipped.gz"):
+        with fs.open(name, compression="infer") as file:
+            assert (name, file.read()) == (name, b"text")
+    assert fs.cat("text") == b"text and more"
+    assert ZipFile(fs.open("archive")).read("member") == b"text"
+    assert fs.cat("large") == b"x" * 6_000_000
+    assert not fs.exists("uncommitted")
+
+
+def test_a_file_is_stored_at_exit_if_the_replicas_have_a_host_name(tmp_path):
+    """Its lookup needs a thread, and none can start any more."""
+    script = "import fsspec, sys; (file := fsspec.open('quorate://a', 'w', client=sys.argv[1]).open()).write('text')"
+    script += "\ndef cycle(): pass"
+    with closing(Rig(tmp_path, replicas=1, host="localhost")) as rig:
+        rig.start_replicas()
+        with closing(fsspec.filesystem("quorate", client=rig.client, wait_seconds=SECONDS)) as fs:
+            assert not fs.exists("a")
+            subprocess.run([sys.executable, "-c", script, rig.client], timeout=SECONDS, check=True)
+            assert fs.cat("a") == b"text"
+
+
+def test_a_file_that_finds_no_room_at_exit_is_reported(rig, admin, volume, fs):
+    fs.pipe("notes", b"old")
+    admin.run(SetVolume(volume.encode(), 65536, 9))
+    script = "import pickle, sys; file = pickle.load(sys.stdin.buffer).open('notes', 'wb'); file.write(b'a' * 100_000)"
+    command = [sys.executable, "-c", script]
+    done = subprocess.run(command, input=pickle.dumps(fs), stderr=subprocess.PIPE, timeout=4 * SECONDS, check=False)
+    assert b"/notes has failed: [Errno 28]" in done.stderr
+    assert fs.cat("notes") == b"old"
+
+
+@pytest.mark.parametrize("is_closed_by_wrapper", [True, False])
+def test_the_garbage_collector_stores_a_file_after_its_wrapper_has_finished(fs, is_closed_by_wrapper):
+    gc.disable()
+    try:
+        cycle = [file := fs.open("file", "ab")]
+        cycle += [BufferedWriter(file) if is_closed_by_wrapper else GzipFile(fileobj=file, mode="wb"), cycle]
+        cycle[1].write(b"text")
+        del cycle, file
+        gc.collect()
+    finally:
+        gc.enable()
+    assert (bytes if is_closed_by_wrapper else decompress)(fs.cat("file")) == b"text"
 
 
 def test_wrong_options_name_the_remedy(rig):

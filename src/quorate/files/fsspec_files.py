@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import errno
 import io
 import logging
@@ -11,16 +12,20 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import IO, Any, Final, NoReturn
+from weakref import WeakSet
 
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 
+from quorate.errors import RequestFailed
 from quorate.files.client import refusal
 from quorate.files.paths.connection import about, detached
 from quorate.files.paths.remote import Remote
 from quorate.files.paths.streams import Appender, Draft, Source
 
 _LINE_BYTES: Final = 4096
+_FAILED: Final = "quorate: writing %s has failed: %s"
 _log: Final = logging.getLogger("quorate")
+_writers: Final[WeakSet[Writer]] = WeakSet()
 
 
 class Reader(AbstractBufferedFile):  # type: ignore[misc]
@@ -54,19 +59,28 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
     """A file open for writing. Any failure closes it, so that partial contents cannot pass for a complete file."""
 
     closed: bool
+    _last_commit: _CommitWhenFreed | None = None
 
     def __init__(
         self, fs: AbstractFileSystem, place: Remote, mode: str, sink: Draft | Appender, options: dict[str, Any]
     ) -> None:
         self._path = place.path
+        self._connection = place.connection
         self._sink = sink
         self._pid = os.getpid()
         self._failure: BaseException | None = None
         super().__init__(fs, place.path.decode("utf-8", "surrogateescape"), mode, **options)
         self.loc = place.file.size if mode == "ab" and place.file else 0
+        _writers.add(self)
 
     def __hash__(self) -> int:
         return id(self)
+
+    def __del__(self) -> None:
+        # The garbage collector finalizes a cycle in any order, so a wrapper such as TextIOWrapper may have yet to
+        # flush. It frees this object only after all finalizers have run.
+        if not self.closed and self.autocommit and self._pid == os.getpid():
+            self._last_commit = _CommitWhenFreed(self._sink, self.path)
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if kind is not None and isinstance(self._sink, Draft):
@@ -130,15 +144,20 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
                     self._sink.settle()
 
     def commit(self) -> None:
-        self.closed = True
+        self._end()
         with self._sending():
             self._sink.commit()
 
     def discard(self) -> None:
-        self.closed = True
+        self._end()
         self._failure = self._failure or ValueError(f"{self.path} was discarded")
         if self._pid == os.getpid():
             self._sink.discard()
+
+    def _end(self) -> None:
+        self.closed = True
+        if self._last_commit is not None:
+            self._last_commit.is_wanted = False
 
     def _end_append(self, reason: str) -> NoReturn:
         """Flush, close and raise UnsupportedOperation. If left open, zipfile would go on and corrupt its archive."""
@@ -167,9 +186,33 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
         except BaseException as error:
             self._failure = detached(error)
             if isinstance(error, Exception):  # the finalizer of a text file that is not closed swallows it
-                _log.warning("quorate: writing %s has failed: %s", self.path, str(error))
+                _log.warning(_FAILED, self.path, str(error))
             self.discard()
             raise
+
+
+@atexit.register
+def _prepare_for_exit() -> None:
+    """Let Python close the open files itself. Closing them here would lose what their wrappers have buffered."""
+    for writer in list(_writers):
+        if not writer.closed and writer._pid == os.getpid():
+            writer._connection.prepare_for_exit()
+
+
+class _CommitWhenFreed:
+    """Commits a file that was never closed."""
+
+    def __init__(self, sink: Draft | Appender, path: str) -> None:
+        self._sink = sink
+        self._path = path
+        self.is_wanted = True
+
+    def __del__(self) -> None:
+        try:
+            if self.is_wanted:
+                self._sink.commit()
+        except (OSError, RequestFailed) as error:
+            _log.warning(_FAILED, self._path, str(error))
 
 
 class Compressed(io.BufferedIOBase):

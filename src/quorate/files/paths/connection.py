@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from copy import copy
@@ -67,7 +68,8 @@ class Connection(Client):
             except PermissionDenied as error:
                 raise refusal(errno.EACCES, reason=str(error)) from None
 
-        return self._begin(call)
+        stand_in = self._thread.stand_in
+        return stand_in.run(call) if stand_in and sys.is_finalizing() else self._begin(call)
 
     def run(self, operation: Operation[R], after: Steps = ()) -> R:
         """Run a call and wait for its result."""
@@ -76,6 +78,10 @@ class Connection(Client):
             return result_of(job)
         finally:
             job.cancel()  # after Ctrl-C
+
+    def prepare_for_exit(self) -> None:
+        """From `atexit`: keep the connection usable for the finalizers that run later."""
+        self._thread.prepare_for_exit()
 
 
 def result_of(job: Job[R]) -> R:
