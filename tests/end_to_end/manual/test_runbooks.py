@@ -199,7 +199,7 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
 
     printed = operator.follow("trouble.md", "Disaster recovery")
     assert "by the folders of replicas 1, 2: all that was acknowledged" in printed
-    assert "WARNING" not in printed
+    assert re.findall(r"WARNING: (\w+ \w+)", printed) == ["revoked keys"]
     operator.wait_for("app")
     assert operator.redis("app", "STRLEN large") == [b":%d\r\n" % len(large)]
     count_on(3)
