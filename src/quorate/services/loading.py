@@ -12,7 +12,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
 from pathlib import Path
 from types import ModuleType
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from quorate.config import Settings
 from quorate.contract.tracking import has_own_state
@@ -134,7 +134,8 @@ def refuse_unenforceable(name: str) -> None:
 
 def _unsaved_attributes(service: object) -> list[str]:
     """Name the attributes that a low-level service has added, unless it looks after them in `install` or `revert`."""
-    for base in (TableService, StoreService):
+    bases: tuple[Any, ...] = TableService, StoreService
+    for base in bases:
         if isinstance(service, base) and not has_own_state(service, base):
             return sorted(vars(service).keys() - vars(base.__new__(type(service))).keys())
     return []
