@@ -12,6 +12,7 @@ from quorate.files import DESCRIPTION
 from quorate.files.client import result_of
 from quorate.files.engine import answers
 from quorate.files.engine.service import HANDLERS
+from quorate.files.engine.transaction import SHARED_ROWS_MAX
 from quorate.files.protocol import limits
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import OPERATIONS, Call, Caller, encode_call
@@ -353,3 +354,46 @@ def test_the_words_of_invoke(machine):
 def test_the_answer_of_another_service_is_no_errno(answer):
     with pytest.raises(OperationFailed, match="not from the service"):
         result_of(answer)
+
+
+def test_queries_share_rows_only_until_the_state_changes(machine):
+    def names():
+        return [entry.name for entry in machine.run(op.ReadDirectory(ROOT)).entries[2:]]
+
+    def size():
+        return machine.run(op.GetAttributes(FOUND), after=[op.Lookup(ROOT, b"file")]).size
+
+    assert machine.refusal(op.Lookup(ROOT, b"file")) == "ENOENT"
+    file = machine.create()
+    assert (names(), size()) == ([b"file"], 0)
+    machine.checkpoint()
+    machine.run(op.Write(file, 0, b"new"))
+    assert size() == 3
+    machine.service.revert()
+    assert size() == 0
+    machine.service.install(9, {(): b""})
+    assert machine.refusal(op.GetAttributes(file)) == "ESTALE"
+
+
+def test_shared_rows_hide_no_read_from_a_watch_or_from_the_budget(machine):
+    def cost(run):
+        before = store.budget[0]
+        run(call, machine.context())
+        return before - store.budget[0]
+
+    def dependencies():
+        store.tracker.start()
+        machine.service.query(call, machine.context())
+        return set(store.tracker.stop())
+
+    machine.create()
+    store, call = machine.service.store, encode_call(Call(op.Lookup(ROOT, b"file")))
+    first = cost(machine.service.execute), dependencies()
+    assert cost(machine.service.query) > cost(machine.service.query)
+    assert (cost(machine.service.execute), dependencies()) == first
+
+
+def test_shared_rows_are_bounded(machine):
+    for number in range(2 * SHARED_ROWS_MAX):
+        machine.refusal(op.Lookup(ROOT, b"%d" % number))
+    assert len(machine.service.stored_tree.memo) <= SHARED_ROWS_MAX + 2

@@ -292,7 +292,8 @@ class QuorateFileSystem(LiteralNames):
         **kwargs: Any,
     ) -> Any:
         """Open a file for reading, writing or appending. Unlike in fsspec, closing a compressed file commits it."""
-        compression = get_compression(self._strip_protocol(path), compression)
+        if compression is not None:
+            compression = get_compression(self._strip_protocol(path), compression)
         if compression is None or mode not in ("wb", "xb", "ab"):
             return super().open(path, mode, block_size, cache_options, compression, **kwargs)
         file = super().open(path, mode, block_size, cache_options, **kwargs)

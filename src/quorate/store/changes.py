@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Mapping
-from typing import Final
+from typing import Any, Final
 
 from quorate.messages.tree import DIGEST_SIZE, Path, inner_digest, leaf_digest
 from quorate.store.layout import NO_CHILDREN
@@ -29,12 +29,14 @@ class ChangedLeaves:
         self.originals: dict[Path, bytes] = {}
         """Each changed leaf's digest at the last checkpoint. It is recorded only if growth is counted by net
         changes."""
+        self.memo: dict[bytes, Any] = {}
 
     def __len__(self) -> int:
         return len(self.contents) + len(self.digests)
 
     def put(self, path: Path, data: bytes) -> bytes | None:
         """Buffer a leaf's new contents. Returns the digest that this replaces in `digests`, if any."""
+        self.memo.clear()
         before = self.contents.get(path)
         self.size += len(data) + (_LEAF_BYTES if before is None else -len(before))
         self.contents[path] = data

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from hashlib import sha256
 from typing import Final, NamedTuple
 from zlib import crc32
@@ -24,6 +24,7 @@ _BYTE_WORK: Final = 5
 disk."""
 _NESTED_CALLS: Final = 32
 """Upper bound on the call depth of any store method."""
+_NO_ACCOUNTING: Final = nullcontext()
 
 
 class _Original(NamedTuple):
@@ -107,14 +108,16 @@ class Store:
         self._note_change(b"", _BLOCK % number, data)
         self._write(layout.path_of_block(number), data, _BLOCK % number)
 
-    @contextmanager
-    def operation(self, state_format: int = 1) -> Iterator[None]:
+    def operation(self, state_format: int = 1) -> AbstractContextManager[None]:
         """Context manager that charges one operation for its net changes rather than per access, unless
         `deterministic_access` is set. A service's cache may avoid reads, redundant writes and nested operations at some
         replicas only, so these must not count."""
         if self.deterministic_access or self._originals is not None:
-            yield
-            return
+            return _NO_ACCOUNTING
+        return self._charging_net_changes(state_format)
+
+    @contextmanager
+    def _charging_net_changes(self, state_format: int) -> Iterator[None]:
         originals = self._originals = {}
         self._logs_net_changes = state_format >= features.NET_CHANGES
         try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
 from quorate.contract.headroom import new_headroom
 from quorate.messages.tree import EMPTY, Path, leaf_digest
@@ -108,6 +108,11 @@ class Tree:
             self._roots.stable = min(self._roots.stable, sequence_number)
 
     # ---------------------------------------------------------------------------------------------- leaves
+
+    @property
+    def memo(self) -> dict[bytes, Any]:
+        """A cache for what a service derives from the leaves. It is empty again whenever they may have changed."""
+        return self._changed.memo
 
     def read(self, path: Path) -> bytes:
         """The contents of a leaf. Raises StoreDamaged."""

@@ -165,7 +165,7 @@ class FileService(StoreService):
 
     def next_deadline(self) -> int | None:
         """Return the deadline of the next background task, or None."""
-        return min(schedule.deadlines(Transaction(self.store)).values(), default=None)
+        return min(schedule.deadlines(Transaction(self.store, shares_rows=True)).values(), default=None)
 
     def tick(self, context: Context) -> None:
         """Run one bounded step of each background task that is due."""
@@ -192,7 +192,8 @@ class FileService(StoreService):
         tx.commit()
 
     def _answer(self, call: Call, context: Context, *, can_wait: bool) -> bytes:
-        tx = Transaction(self.store, is_disk_full=context.is_disk_full)
+        is_plain_query = self.store.is_asked and not self.store.tracker.reads
+        tx = Transaction(self.store, is_disk_full=context.is_disk_full, shares_rows=is_plain_query)
         run = OperationContext(tx, context, call, self.authority, can_wait=can_wait)
         try:
             if self.authority.is_multi_party:  # a call consumes at most one permit
@@ -208,6 +209,8 @@ class FileService(StoreService):
         except Refused as refusal:
             may_be_delegated = refusal.errno is Errno.EAGAIN  # a delegated lock may be unused
             return _LATER if may_be_delegated and delegations.recall(run) else encode_answer(refusal.errno)
+        if self.store.is_asked:
+            return encode_answer(result)
         if delegations.recall(run):
             return _LATER
         delegations.note_changes(run)

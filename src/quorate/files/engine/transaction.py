@@ -10,17 +10,26 @@ from quorate.store import Store
 
 T = TypeVar("T")
 
+SHARED_ROWS_MAX: Final = 512
+"""Number of rows that queries keep for each other. Most are tiny, and none exceeds 64 KiB."""
+
 _encode = msgspec.msgpack.Encoder().encode
 
 
 class Transaction:
-    """Caches one call's reads and buffers its writes until `commit`."""
+    """Caches one call's reads and buffers its writes until `commit`.
 
-    def __init__(self, store: Store, *, is_disk_full: bool = False) -> None:
+    Transactions with *shares_rows* use one cache until the state changes. They must not write. Nor may they be part of
+    an ordered call, which is charged for each row that it reads, or of a watch, which depends on each.
+    """
+
+    def __init__(self, store: Store, *, is_disk_full: bool = False, shares_rows: bool = False) -> None:
         self.store: Final = store
         self.is_disk_full: Final = is_disk_full
-        self.rows: Final[dict[bytes, Any]] = {}
+        self.rows: Final[dict[bytes, Any]] = store.tree.memo if shares_rows else {}
         """Cache of decoded rows; None marks a missing row."""
+        if len(self.rows) > SHARED_ROWS_MAX:
+            self.rows.clear()
         self.changed: Final[dict[bytes, Any]] = {}
         self.conflicts: Final[set[int]] = set()
         """The volumes in which the call conflicts with the delegations of other leases."""

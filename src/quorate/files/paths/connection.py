@@ -6,22 +6,27 @@ import errno
 import os
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from copy import copy
-from typing import Final
+from typing import Final, TypeVar, cast
 
 from quorate.client.aio import AsyncClient
 from quorate.client.client_thread import Job
 from quorate.client.request_sizes import largest_operation
 from quorate.client.sync import Client
+from quorate.client.timeouts import seconds_to_send
 from quorate.client.waiting import ClientLimits
-from quorate.errors import PermissionDenied, RequestFailed
+from quorate.errors import PermissionDenied, RequestFailed, RequestRefused
 from quorate.files.calling import CALLS_MAX, Calls, Steps
 from quorate.files.client import AsyncFiles, R, refusal, this_process
-from quorate.files.protocol.calls import Caller
+from quorate.files.client import result_of as decode_result
+from quorate.files.large_reads import is_large
+from quorate.files.protocol.calls import Call, Caller, encode_call
 from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
 from quorate.files.protocol.operations import Operation
 from quorate.services.registry import FILES, need_service
+
+_T = TypeVar("_T")
 
 CALL_SECONDS: Final = 60.0
 """The default time limit of a call. It leaves room for several changes of the primary."""
@@ -73,18 +78,28 @@ class Connection(Client):
 
     def run(self, operation: Operation[R], after: Steps = ()) -> R:
         """Run a call and wait for its result."""
-        job = self.start(operation, after)
-        try:
-            return result_of(job)
-        finally:
-            job.cancel()  # after Ctrl-C
+        call = Call(operation, self._caller or this_process(), tuple(after))
+        if call.only_reads and not is_large(call) and not sys.is_finalizing():
+            # A small query needs no task, which costs more than the query. `start` retries or translates a refusal.
+            data, timeout = encode_call(call), seconds_to_send(self._timeout)
+            with suppress(RequestRefused):
+                query = self._hand_over(lambda thread: thread.submit(data, True, timeout))
+                return cast(R, decode_result(_wait_for(query)))
+        return _wait_for(self.start(operation, after))
 
     def prepare_for_exit(self) -> None:
         """From `atexit`: keep the connection usable for the finalizers that run later."""
         self._thread.prepare_for_exit()
 
 
-def result_of(job: Job[R]) -> R:
+def _wait_for(job: Job[_T]) -> _T:
+    try:
+        return result_of(job)
+    finally:
+        job.cancel()  # after Ctrl-C
+
+
+def result_of(job: Job[_T]) -> _T:
     """Wait for the result of a call, or raise its error."""
     job.wait()
     if job.error is not None:

@@ -138,7 +138,8 @@ class Volume:
             parent, between = self._advance(path, directory, names[: count - 1])
             if between or not parent.is_directory:  # it is missing too, or has changed meanwhile
                 return parent, between + names[count - 1 :]
-            return Remote(self.connection, path, parent.existing.inode, names[count - 1], None), names[count:]
+            missing = Remote(self.connection, path, parent.existing.inode, names[count - 1], None, parent.file)
+            return missing, names[count:]
         except NotADirectoryError:  # a path component may be a symlink
             if count == 1:
                 raise
@@ -155,6 +156,8 @@ class Remote:
     directory: int
     name: bytes
     file: Attributes | None
+    parent: Attributes | None = None
+    """The attributes of `directory`, if they came with the lookup."""
 
     @property
     def existing(self) -> Attributes:
@@ -184,12 +187,11 @@ class Remote:
 
     def need_rights(self, rights: int) -> None:
         """Fail early with PermissionError unless the user has *rights* on the file or, if absent, its directory."""
-        uid = os.geteuid()
-        if uid == 0 or (self.file is not None and self.file.uid == uid and self.file.mode >> 6 & rights == rights):
+        if (caller := this_process()).uid == 0:
             return
         with about(self.path):
-            granted = self.connection.run(op.Access(self.file.inode if self.file else self.directory)).granted
-        if granted & rights != rights:
+            file = self.file or self.parent or self.connection.run(op.GetAttributes(self.directory))
+        if caller.rights(file.mode, file.uid, file.gid) & rights != rights:
             raise self.error(errno.EACCES)
 
     def found_again(self) -> Self:
@@ -367,7 +369,8 @@ class Remote:
         return (op.RemoveDirectory if self.is_directory else op.Unlink)(self.directory, self.name)
 
     def _child(self, name: bytes, file: Attributes | None) -> Self:
-        return replace(self, path=posixpath.join(self.path, name), directory=self.existing.inode, name=name, file=file)
+        path = posixpath.join(self.path, name)
+        return replace(self, path=path, directory=self.existing.inode, name=name, file=file, parent=self.file)
 
     def _draft(self, wanted: op.SetAttributes, flag: op.RenameFlag) -> streams.Draft:
         return streams.Draft(self.connection, self.directory, self.name, wanted, flag)
