@@ -58,6 +58,7 @@ def test_a_folder_that_cannot_be_restored_gets_a_full_backup(shop, damage, index
 @pytest.mark.parametrize("index", [0, 1])
 def test_a_run_finds_decay_by_itself(shop, index):
     shop.send(b"add 1")
+    shop.back_up("--keep", "1")  # no later change makes a run read this leaf
     shop.back_up()
     decay(damaged := files_in(shop.folder)[index])
     assert damaged.name in shop.back_up(code=8)["gap"]
