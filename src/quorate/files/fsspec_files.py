@@ -16,7 +16,6 @@ from weakref import WeakSet
 
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 
-from quorate.errors import RequestFailed
 from quorate.files.client import refusal
 from quorate.files.paths.connection import about, detached
 from quorate.files.paths.remote import Remote
@@ -211,7 +210,7 @@ class _CommitWhenFreed:
         try:
             if self.is_wanted:
                 self._sink.commit()
-        except (OSError, RequestFailed) as error:
+        except Exception as error:  # noqa: BLE001 (a finalizer cannot raise)
             _log.warning(_FAILED, self._path, str(error))
 
 

@@ -20,7 +20,6 @@ from quorate.errors import PermissionDenied, RequestFailed, RequestRefused
 from quorate.files.calling import CALLS_MAX, Calls, Steps
 from quorate.files.client import AsyncFiles, R, refusal, this_process
 from quorate.files.client import result_of as decode_result
-from quorate.files.large_reads import is_large
 from quorate.files.protocol.calls import Call, Caller, encode_call
 from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
 from quorate.files.protocol.operations import Operation
@@ -77,10 +76,10 @@ class Connection(Client):
         return stand_in.run(call) if stand_in and sys.is_finalizing() else self._begin(call)
 
     def run(self, operation: Operation[R], after: Steps = ()) -> R:
-        """Run a call and wait for its result."""
+        """Run a call and wait for its result. For large reads, `start` is faster."""
         call = Call(operation, self._caller or this_process(), tuple(after))
-        if call.only_reads and not is_large(call) and not sys.is_finalizing():
-            # A small query needs no task, which costs more than the query. `start` retries or translates a refusal.
+        if call.only_reads and not sys.is_finalizing():
+            # A query needs no task, which costs more than sending it. `start` retries or translates a refusal.
             data, timeout = encode_call(call), seconds_to_send(self._timeout)
             with suppress(RequestRefused):
                 query = self._hand_over(lambda thread: thread.submit(data, True, timeout))
