@@ -93,7 +93,7 @@ def client() -> None:
     "--prefix",
     "prefixes",
     multiple=True,
-    help="Restrict the client to keys with this prefix; may be repeated.",
+    help="Restrict the client to keys with this prefix, or to the volume of this name; may be repeated.",
 )
 @click.option("--admin", is_flag=True, help="Make it an administrator, who may add and revoke clients.")
 @click.option("--auditor", is_flag=True, help="Allow only reads, also of the audit log, the client list and backups.")
