@@ -467,9 +467,7 @@ def describe(row: AccessRow) -> str:
         return f"nothing: revoked at sequence number {row.revoked_at}"
     what = "read" if grant.is_read_only else "read and write"
     if grant.prefixes:
-        what += " keys that begin with " + ", ".join(
-            prefix.decode(errors="backslashreplace") for prefix in grant.prefixes
-        )
+        what += " with the prefix " + " or ".join(prefix.decode(errors="backslashreplace") for prefix in grant.prefixes)
     role = "; administrator" if grant.is_administrator else "; auditor" if grant.is_auditor else ""
     return what + role + (f"; owned by {grant.owner}" if grant.owner else "")
 
