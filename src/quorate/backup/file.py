@@ -50,7 +50,7 @@ _COUNT: Final = Struct(">I")
 TRAILER_BYTES: Final = 32
 CHILDREN_MAX: Final = 1 << 16
 _DEPTH_MAX: Final = 16
-_READ_BYTES: Final = 1 << 20
+_CHECKSUM_CHUNK_BYTES: Final = 1 << 20
 _INNER: Final[bytes] = NodeKind.INNER.value
 _LEAF: Final[bytes] = NodeKind.LEAF.value
 
@@ -285,8 +285,8 @@ def matches_checksum(path: FilePath) -> bool:
         with path.open("rb") as file:
             drop_cache(file.fileno())  # a restore after a loss will not have the cached copy
             checksum, size = sha256(), os.fstat(file.fileno()).st_size - TRAILER_BYTES
-            for start in range(0, size, _READ_BYTES):
-                checksum.update(file.read(min(_READ_BYTES, size - start)))
+            for start in range(0, size, _CHECKSUM_CHUNK_BYTES):
+                checksum.update(file.read(min(_CHECKSUM_CHUNK_BYTES, size - start)))
             return file.read() == checksum.digest()
     except OSError:
         return False
