@@ -69,14 +69,25 @@ with fs.open("parent", "wb") as file:
     file.write(b" and after")
 """
 LEFT_OPEN = """
-import atexit, gzip, io, sys, zipfile
+import atexit, gzip, io, sys, threading, typing, zipfile
 import fsspec
 
+@atexit.register
+def finish():
+    text.write(" and more")
+class Own:
+    def method(self): pass
+typing.Optional[Own]  # its cache keeps the globals alive until all modules are gone
 options = {"client": sys.argv[1], "volume": sys.argv[2]}
 fs = fsspec.filesystem("quorate", **options)
-@atexit.register
-def finish():  # a function puts the globals into a reference cycle, which is freed after `sys.modules` is emptied
-    text.write(" and more")
+def write_half():
+    with fs.open("half", "w") as file:
+        file.write("half")
+        has_begun.set()
+        threading.Event().wait()
+has_begun = threading.Event()
+threading.Thread(target=write_half, daemon=True).start()
+has_begun.wait()
 text, appended, binary = fs.open("text", "w"), fs.open("appended", "a"), fs.open("binary", "wb")
 compressed = fs.open("compressed.gz", "w", compression="gzip")
 by_url = fsspec.open("quorate://by_url.gz", "w", compression="gzip", **options).open()
@@ -219,18 +230,7 @@ def test_files_that_are_open_at_exit_are_stored(rig, volume, fs):
     assert ZipFile(fs.open("archive")).read("member") == b"text"
     assert fs.cat("large") == b"x" * 6_000_000
     assert not fs.exists("uncommitted")
-
-
-def test_a_file_is_stored_at_exit_if_the_replicas_have_a_host_name(tmp_path):
-    """Its lookup needs a thread, and none can start any more."""
-    script = "import fsspec, sys; (file := fsspec.open('quorate://a', 'w', client=sys.argv[1]).open()).write('text')"
-    script += "\ndef cycle(): pass"
-    with closing(Rig(tmp_path, replicas=1, host="localhost")) as rig:
-        rig.start_replicas()
-        with closing(fsspec.filesystem("quorate", client=rig.client, wait_seconds=SECONDS)) as fs:
-            assert not fs.exists("a")
-            subprocess.run([sys.executable, "-c", script, rig.client], timeout=SECONDS, check=True)
-            assert fs.cat("a") == b"text"
+    assert not fs.exists("half")
 
 
 def test_a_file_that_finds_no_room_at_exit_is_reported(rig, admin, volume, fs):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
+from contextlib import AbstractAsyncContextManager, suppress
 from functools import partial
 from typing import Any, Final, TypeVar
 
@@ -139,32 +139,12 @@ class _CallQueue:
             submit_all((call,), timeout)
 
 
-class StandIn:
-    """A copy of *client* that runs in the caller's thread, for when the interpreter has stopped all others."""
-
-    def __init__(self, client: AsyncClient) -> None:
-        self._loop = uvloop.new_event_loop()
-        self._stack = AsyncExitStack()
-        self._client = self._loop.run_until_complete(self._stack.enter_async_context(client.again()))
-
-    def run(self, work: Work[_Result]) -> Job[_Result]:
-        """Run a coroutine, and return its outcome as a job that is done."""
-        job: Job[_Result] = Job(self._loop, set())
-        try:
-            job.succeed(self._loop.run_until_complete(work(self._client)))
-        except (OSError, RequestFailed) as error:
-            job.fail(error)
-        return job
-
-
 class ClientThread:
     """A thread that connects an `AsyncClient`, and runs coroutines on it for other threads until it is stopped."""
 
     def __init__(self, connecting: AbstractAsyncContextManager[AsyncClient]) -> None:
         self.connected: Final[Outcome[AsyncClient]] = Outcome()
         self.ended: Final[Outcome[None]] = Outcome()
-        self.stand_in: StandIn | None = None
-        """For finalizers at exit. The thread refers to it, so that it is not finalized along with them."""
         self._loop = uvloop.new_event_loop()
         self._stop = asyncio.Event()
         self._jobs: set[Job[Any]] = set()
@@ -182,12 +162,6 @@ class ClientThread:
     def submit(self, operation: bytes, only_reads: bool, timeout: float | None) -> Job[bytes]:
         """Start an operation, as `AsyncClient.submit` does. This is cheaper than `begin`, as it creates no task."""
         return self._queue.put(operation, only_reads, timeout)
-
-    def prepare_for_exit(self) -> None:
-        """Finish the jobs, and create the `stand_in`. After `atexit` that would fail, as nothing can be imported."""
-        for job in self._jobs.copy():
-            job.wait()
-        self.stand_in = self.stand_in or StandIn(self.connected.result())
 
     def is_current(self) -> bool:
         """Whether the caller runs in this thread, as a finalizer may."""

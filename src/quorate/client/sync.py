@@ -36,6 +36,8 @@ _Class = TypeVar("_Class")
 _Result = TypeVar("_Result")
 _SESSIONS: Final = ClientLimits().sessions
 _STOP_SECONDS: Final = 5.0
+last_calls: Final[list[Callable[[], None]]] = []
+"""Functions that run after all `atexit` handlers, while clients still work. They must not raise."""
 _IN_OWN_THREAD: Final = (
     "the garbage collector has run a finalizer in the client's own thread, which cannot wait for itself, so nothing "
     "was sent: make this call before the object is dropped"
@@ -289,6 +291,8 @@ class _Exit:
         pass
 
     def __del__(self) -> None:
+        for call in last_calls:
+            call()
         for client in list(_clients):
             client._thread.pause()
         for thread in list(_stopping):

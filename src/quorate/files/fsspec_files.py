@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import atexit
 import errno
 import io
 import logging
 import operator
 import os
 import sys
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import IO, Any, Final, NoReturn
@@ -16,10 +16,12 @@ from weakref import WeakSet
 
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 
+from quorate.client.sync import last_calls
 from quorate.files.client import refusal
 from quorate.files.paths.connection import about, detached
 from quorate.files.paths.remote import Remote
 from quorate.files.paths.streams import Appender, Draft, Source
+from quorate.files.wrappers import Wrappers
 
 _LINE_BYTES: Final = 4096
 _FAILED: Final = "quorate: writing %s has failed: %s"
@@ -64,9 +66,8 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
         self, fs: AbstractFileSystem, place: Remote, mode: str, sink: Draft | Appender, options: dict[str, Any]
     ) -> None:
         self._path = place.path
-        self._connection = place.connection
         self._sink = sink
-        self._pid = os.getpid()
+        self._pid, self._thread = os.getpid(), threading.current_thread()
         self._failure: BaseException | None = None
         super().__init__(fs, place.path.decode("utf-8", "surrogateescape"), mode, **options)
         self.loc = place.file.size if mode == "ab" and place.file else 0
@@ -190,12 +191,24 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
             raise
 
 
-@atexit.register
-def _prepare_for_exit() -> None:
-    """Let Python close the open files itself. Closing them here would lose what their wrappers have buffered."""
-    for writer in list(_writers):
-        if not writer.closed and writer._pid == os.getpid():
-            writer._connection.prepare_for_exit()
+def _close_at_exit() -> None:
+    """Store the files that are still open. Python would close them too late, after it has ended the client's thread."""
+    running = set(threading.enumerate()) - {threading.current_thread()}  # daemon threads, which may be half done
+    writers = [one for one in _writers if not one.closed and one._pid == os.getpid() and one._thread not in running]
+    if not writers:
+        return
+    wrappers = Wrappers()
+    for writer in writers:
+        try:
+            for file in wrappers.outermost_first(writer):
+                file.close()
+        except Exception as error:  # noqa: BLE001 (nobody could catch it)
+            if not writer.closed:  # a wrapper has failed; the file reports its own failures
+                _log.warning(_FAILED, writer.path, str(error))
+                writer.discard()
+
+
+last_calls.append(_close_at_exit)
 
 
 class _CommitWhenFreed:

@@ -38,8 +38,6 @@ def real_reentrant_lock() -> _thread.RLock:
 
 def start_real_thread(run: Callable[[], None], name: str = "quorate") -> None:
     """Start a thread of the operating system, for which the interpreter does not wait when it exits."""
-    if sys.is_finalizing():  # Python 3.11 would wait for ever for the thread to begin
-        raise RuntimeError("can't create new thread at interpreter shutdown")
     if is_patched():
         unpatched(_thread, "start_new_thread")(run, ())
     else:

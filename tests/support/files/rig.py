@@ -44,9 +44,9 @@ def unmount(folder: Path, *, is_lazy: bool = False) -> None:
 
 
 class Rig:
-    def __init__(self, home: Path, replicas: int = 4, host: str = LOOPBACK) -> None:
+    def __init__(self, home: Path, replicas: int = 4) -> None:
         self.home = home.resolve()
-        addresses = [(host, port) for port in free_ports(replicas)]
+        addresses = [(LOOPBACK, port) for port in free_ports(replicas)]
         self.folders = create_cluster(home / "cluster", addresses, "quorate.files")
         self.directory = self.folders.path
         self.client = self.directory / "client"

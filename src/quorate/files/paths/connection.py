@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import os
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from copy import copy
@@ -72,23 +71,18 @@ class Connection(Client):
             except PermissionDenied as error:
                 raise refusal(errno.EACCES, reason=str(error)) from None
 
-        stand_in = self._thread.stand_in
-        return stand_in.run(call) if stand_in and sys.is_finalizing() else self._begin(call)
+        return self._begin(call)
 
     def run(self, operation: Operation[R], after: Steps = ()) -> R:
         """Run a call and wait for its result. For large reads, `start` is faster."""
         call = Call(operation, self._caller or this_process(), tuple(after))
-        if call.only_reads and not sys.is_finalizing():
+        if call.only_reads:
             # A query needs no task, which costs more than sending it. `start` retries or translates a refusal.
             data, timeout = encode_call(call), seconds_to_send(self._timeout)
             with suppress(RequestRefused):
                 query = self._hand_over(lambda thread: thread.submit(data, True, timeout))
                 return cast(R, decode_result(_wait_for(query)))
         return _wait_for(self.start(operation, after))
-
-    def prepare_for_exit(self) -> None:
-        """From `atexit`: keep the connection usable for the finalizers that run later."""
-        self._thread.prepare_for_exit()
 
 
 def _wait_for(job: Job[_T]) -> _T:
