@@ -312,3 +312,21 @@ def test_the_source_is_not_searched_again_for_each_class(bank_of):
     bank = bank_of("n: int = 0")
 
     assert searches(1) == searches(10)
+
+
+def test_format_6_asks_before_a_migration_gets_an_edited_enum(bank_of):
+    """Its replicas do not refuse that."""
+
+    def with_states(members):
+        return f"import enum\nclass State(enum.Enum): {members}\n{HEAD}"
+
+    before, after = with_states("OPEN = 1; PAID = 2"), with_states("DRAFT = 1; OPEN = 2; PAID = 3")
+    field, migration = "x: State = State.PAID\n", "def upgrade(self, old): self.x = State(old['x'])"
+    bank = bank_of("pass")
+    bank.state_format = 6
+    bank.switch(field, before)
+    plan = bank.plan(field + migration, after)
+    assert plan.may_lose_values
+    assert "the changed enum State" in " ".join(plan.warnings)
+    assert not bank.plan(field + migration, before).may_lose_values
+    assert not bank.plan(field, after).may_lose_values
