@@ -9,12 +9,14 @@ from quorate.admin.standing import ClusterStatus, in_time, standing_of
 from quorate.admin.ui import UI, NotConfirmed
 from quorate.admin.versions import checks_lost_by_format, needs_approvals
 from quorate.backup.live import pass_checkpoint
+from quorate.backup.revocations import narrowed_keys
 from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.diagnosis import who_lacks_format
 from quorate.monitor.disks import nearly_full_disks, nearly_full_memory, would_raise_alarm
 from quorate.monitor.survey import ask_all
+from quorate.services.registry import describe
 
 
 async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | None:
@@ -31,8 +33,7 @@ async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | Non
         lacking += ["if one is lost for good, `quorate backup` and a `restore` into a new folder raise the format"]
     if lacking:
         raise RequestFailed(f"nothing was changed: {'; '.join(lacking)}")
-    lost = await checks_lost_by_format(client, timeout) if report.state_format == features.DECLARED_CHECKS else []
-    ui.accept([*lost, *standing.shut_out_by_upgrade])
+    ui.accept([*await lost_by_raising(client, report.state_format, timeout), *standing.shut_out_by_upgrade])
     try:
         async with asyncio.timeout(timeout):
             return await client.access.raise_state_format(STATE_FORMAT)
@@ -41,6 +42,15 @@ async def raise_format(client: AsyncClient, timeout: float, ui: UI) -> int | Non
             f"no quorum of replicas answered within {timeout:g} seconds; repeating the command "
             "does no harm, and tells whether the format was raised"
         ) from None
+
+
+async def lost_by_raising(client: AsyncClient, state_format: int | None, timeout: float) -> list[str]:
+    """Name the checks and the rights that are lost if *state_format* is raised to the newest."""
+    lost = await checks_lost_by_format(client, timeout) if state_format == features.DECLARED_CHECKS else []
+    service = client.configuration.service
+    if describe(service).is_whole_name is not None and (state_format or 0) < features.WHOLE_VOLUME_NAMES:
+        lost += narrowed_keys(service, await in_time(client.access.rows(), timeout))
+    return lost
 
 
 async def end_at_checkpoint(client: AsyncClient, timeout: float, ui: UI) -> None:

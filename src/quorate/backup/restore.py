@@ -36,7 +36,7 @@ from quorate.backup.installation import (
     write_storage,
 )
 from quorate.backup.replay import Executor, State, configuration_after
-from quorate.backup.revocations import denials_known_to, note_revocations, revocations_known_to
+from quorate.backup.revocations import denials_known_to, narrowed_keys, note_revocations, revocations_known_to
 from quorate.backup.verification import Anchor, Summary, verify
 from quorate.config import ClusterConfiguration, Settings
 from quorate.contract.hooks import hooks_of
@@ -298,6 +298,8 @@ class Restorer:
     ) -> tuple[TablesSnapshot, str | None]:
         """The tables of the first checkpoint, and the name under which the client in *folder* was added, if it was."""
         client = load_client(folder, self._passphrase_of)[0].public_key
+        if state.tables.state_format < features.WHOLE_VOLUME_NAMES <= configuration.state_format:
+            self._doubts += narrowed_keys(configuration.service, decode_rows(state.tables.access))
         self.accept([*self.checks_lost_in(configuration), *self._doubts])
         # Clients take the features of the file's format for granted, so the state must not be older.
         tables = replace(state.tables, state_format=max(state.tables.state_format, configuration.state_format))

@@ -27,7 +27,7 @@ from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage, StorageDamaged
 from quorate.folders.folder import CLIENT_FOLDER, ReplicaFolder, identify, replica_folders
 from quorate.host.writing import replace_file
-from quorate.messages.access import Grant, decode_rows
+from quorate.messages.access import AccessRow, Grant, decode_rows
 from quorate.messages.approvals import DIGITS
 from quorate.messages.protocol import Request
 from quorate.messages.records import CheckpointRecord
@@ -36,6 +36,7 @@ from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.runtime.lifetime import MARKER_FILE, has_started
 from quorate.services.counter import CounterService
 from quorate.services.registry import describe
+from quorate.text.wording import printable
 
 REVOKED_FILE: Final = "revoked"
 """The file in an administrator's folder with one revoked public key in each line."""
@@ -94,6 +95,18 @@ def _denials_of(replica: ReplicaFolder, log: Log) -> set[bytes]:
         for operation in request.operations
     )
     return denials.find(leaves, operations, replica.configuration.settings.multi_party)
+
+
+def narrowed_keys(service: str, rows: Iterable[AccessRow]) -> list[str]:
+    """Name the keys whose prefixes may open less in state format 7 than before."""
+    is_whole_name = describe(service).is_whole_name
+    return [
+        f"the prefix {printable(prefix.decode(errors='backslashreplace'))} of the key {row.grant.name} will open only "
+        "the volume of that name: if it needs others, add a key with a --prefix for each"
+        for row in rows
+        for prefix in row.grant.prefixes
+        if is_whole_name is not None and not row.revoked_at and is_whole_name(prefix)
+    ]
 
 
 def revoked_in(tables: TablesSnapshot) -> Iterator[bytes]:

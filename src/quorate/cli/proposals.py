@@ -10,15 +10,14 @@ from pathlib import Path
 
 import click
 
-from quorate import features
 from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.newcomers import is_made_beside
 from quorate.admin.pending_changes import forget_proposal
 from quorate.admin.refusals import refuse_harm
 from quorate.admin.standing import ClusterStatus, describe, describe_group, in_time, standing_of
-from quorate.admin.state_format import end_at_checkpoint
-from quorate.admin.versions import carry_out, checks_lost_by_format, pending_version, refuse_unless_staged, review
+from quorate.admin.state_format import end_at_checkpoint, lost_by_raising
+from quorate.admin.versions import carry_out, pending_version, refuse_unless_staged, review
 from quorate.admin.watching import Options, Watcher
 from quorate.cli.client import KEY_DIGITS, administer, describe_conflicts, describe_remaining, find_client
 from quorate.cli.client import describe as describe_client
@@ -249,8 +248,8 @@ async def _approve(options: Options, number: int) -> None:
         if isinstance(operation, PermitVersion):
             for line in await in_time(review(client, operation.version, options.timeout), options.timeout):
                 options.ui.tell(printable(line))
-        if isinstance(operation, RaiseStateFormat) and standing.report.state_format == features.DECLARED_CHECKS:
-            for warning in await checks_lost_by_format(client, options.timeout):
+        if isinstance(operation, RaiseStateFormat):
+            for warning in await lost_by_raising(client, standing.report.state_format, options.timeout):
                 options.ui.warn(warning)
         await check(standing)
         if isinstance(operation, ChangeMembers):

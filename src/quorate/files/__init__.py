@@ -21,4 +21,5 @@ DESCRIPTION: Final = Description(
     dialect=lazy("quorate.files.lab.dialect:FilesAsRegisters"),
     fixed_at_start=("request_bytes_max", "reply_bytes_max"),
     checks_prefixes=True,
+    is_whole_name=lazy("quorate.files.engine.execution:is_whole_name"),
 )

@@ -127,6 +127,8 @@ class Description(NamedTuple):
     service with which a replay begins."""
     checks_prefixes: bool = False
     """For `client add`: whether the service is known to enforce a key's prefixes. Replicated classes always do."""
+    is_whole_name: Callable[[bytes], bool] | None = None
+    """For `upgrade` and `restore`: whether a key's prefix opens only that one name from state format 7 on."""
     denials: Denials | None = None
     """For `restore`, if the service's own state can take rights away from a key."""
 

@@ -111,6 +111,21 @@ def test_folders_restart_and_upgrade_and_their_history_goes_on(name, start):
     assert json.loads(done("backup", client, f"{name}-backups", "--incremental", "--json"))["has_batches"]
 
 
+def test_a_key_loses_volumes_only_after_a_yes(start):
+    cluster = start("files")
+    for name, prefix in (("one", "user"), ("several", "user-")):
+        done("client", "add", "files", name, "--out", name, "--prefix", prefix, "--timeout", "60")
+    done("backup", "files", "keys.backup", "--timeout", "60")
+    restore = "restore", "keys.backup", "restored", "--keys", "files", "--port-base", free_ports(4)[0]
+    for command in (restore, ("upgrade", "files", "--timeout", "60")):
+        refusal = done(*command, code=1)
+        assert "the prefix user of the key one" in refusal
+        assert "several" not in refusal
+    assert cluster.status()["state_format"] == 6
+    done("upgrade", "files", "--yes", "--timeout", "60")
+    assert cluster.status()["state_format"] == STATE_FORMAT
+
+
 @each_cluster
 def test_backups_and_increments_restore_exactly_what_was_acknowledged(name, start):
     counting = [one for one in recorded_history(name) if any(map(one["operation"].count, ("count", "deposit")))]

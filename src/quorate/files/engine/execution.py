@@ -17,6 +17,11 @@ VOLUME_NAMES: Final = Table("volume name", bytes)
 """Volume names, keyed by root inode. A removed volume has no row."""
 
 
+def is_whole_name(prefix: bytes) -> bool:
+    """Whether a key's prefix opens only the volume of that name, so that `user1` does not open `user10`."""
+    return prefix[-1:].isalnum()
+
+
 class OperationContext:
     """The context passed to every operation handler."""
 
@@ -38,15 +43,12 @@ class OperationContext:
         return self.context.time * 1000
 
     def may_use(self, volume: bytes) -> bool:
-        """Whether the client's prefixes allow access to the named volume.
-
-        A prefix that ends in a letter or a digit is a whole name, so that `user1` does not open the volume `user10`.
-        """
+        """Whether the client's prefixes allow access to the named volume."""
         prefixes = self.context.prefixes
         if not prefixes or volume in prefixes:
             return True
         if self.context.state_format >= features.WHOLE_VOLUME_NAMES:
-            prefixes = tuple(prefix for prefix in prefixes if not prefix[-1:].isalnum())
+            prefixes = tuple(prefix for prefix in prefixes if not is_whole_name(prefix))
         return volume.startswith(prefixes)
 
     def inode(self, number: int) -> Inode:
