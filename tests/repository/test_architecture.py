@@ -159,7 +159,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "files.fsspec_mapper": set(),
     "files.fsspec_names": set(),
-    "files.fsspec_files": {"files.client", "files.paths"},
+    "files.fsspec_files": {"client", "files.client", "files.paths"},
     "files.text": {"errors", "files.protocol"},
     "files.history": {"core", "files.engine", "files.journals", "files.protocol", "files.timeline", "store"},
     "files.timeline": {"core"},

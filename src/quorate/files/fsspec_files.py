@@ -21,7 +21,7 @@ from quorate.files.client import refusal
 from quorate.files.paths.connection import about, detached
 from quorate.files.paths.remote import Remote
 from quorate.files.paths.streams import Appender, Draft, Source
-from quorate.files.wrappers import Wrappers
+from quorate.host.file_wrappers import Wrappers
 
 _LINE_BYTES: Final = 4096
 _FAILED: Final = "quorate: writing %s has failed: %s"
