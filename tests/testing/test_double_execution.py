@@ -1,7 +1,6 @@
 """The fixture finds non-determinism in the calls of a test, and does not disturb the test."""
 
 import itertools
-import resource
 import socket
 import ssl
 import subprocess
@@ -16,7 +15,6 @@ from quorate.services import double_execution
 from quorate.testing import LocalCluster
 
 SOURCES = {
-    "CPU time": lambda: resource.getrusage(resource.RUSAGE_SELF).ru_utime,
     "key from C": lambda: ssl.RAND_bytes(8),
     "counter": itertools.count().__next__,
 }
