@@ -69,40 +69,19 @@ with fs.open("parent", "wb") as file:
     file.write(b" and after")
 """
 LEFT_OPEN = """
-import atexit, gzip, io, sys, threading, typing, zipfile
-import fsspec
+import atexit, pickle, sys, typing
 
 @atexit.register
 def finish():
-    text.write(" and more")
+    late.close()
 class Own:
     def method(self): pass
 typing.Optional[Own]  # its cache keeps the globals alive until all modules are gone
-options = {"client": sys.argv[1], "volume": sys.argv[2]}
-fs = fsspec.filesystem("quorate", **options)
-def write_half():
-    with fs.open("half", "w") as file:
-        file.write("half")
-        has_begun.set()
-        threading.Event().wait()
-has_begun = threading.Event()
-threading.Thread(target=write_half, daemon=True).start()
-has_begun.wait()
-text, appended, binary = fs.open("text", "w"), fs.open("appended", "a"), fs.open("binary", "wb")
-compressed = fs.open("compressed.gz", "w", compression="gzip")
-by_url = fsspec.open("quorate://by_url.gz", "w", compression="gzip", **options).open()
-wrapped = io.TextIOWrapper(inner := fs.open("wrapped", "wb"))
-gzipped = gzip.GzipFile(fileobj=(beneath := fs.open("gzipped.gz", "wb")), mode="wb")
-for file in (text, appended, compressed, by_url, wrapped):
-    file.write("text")
-for file in (binary, gzipped):
-    file.write(b"text")
-archive = zipfile.ZipFile(fs.open("archive", "wb"), "w")
-archive.writestr("member", "text")
-fs.transaction.start()
-uncommitted = fs.open("uncommitted", "wb")
-fs._intrans = False
+fs = pickle.load(sys.stdin.buffer)
+late, text, appended = fs.open("late", "w"), fs.open("text", "w"), fs.open("appended", "a")
 large = fs.open("large", "wb")
+for file in (late, text, appended):
+    file.write("new")
 large.write(b"x" * 6_000_000)
 """
 
@@ -219,28 +198,16 @@ def test_another_process_uses_pandas_a_pickle_and_a_fork(rig, volume, fs):
     assert fs.cat(["/child", "/parent"]) == {"/child": b"city", "/parent": b"before and after"}
 
 
-def test_files_that_are_open_at_exit_are_stored(rig, volume, fs):
-    command = [sys.executable, "-c", LEFT_OPEN, rig.client, volume]
-    done = subprocess.run(command, stderr=subprocess.PIPE, timeout=4 * SECONDS, check=False)
-    assert (done.returncode, done.stderr) == (0, b"")
-    for name in ("appended", "binary", "compressed.gz", "by_url.gz", "wrapped", "gzipped.gz"):
-        with fs.open(name, compression="infer") as file:
-            assert (name, file.read()) == (name, b"text")
-    assert fs.cat("text") == b"text and more"
-    assert ZipFile(fs.open("archive")).read("member") == b"text"
-    assert fs.cat("large") == b"x" * 6_000_000
-    assert not fs.exists("uncommitted")
-    assert not fs.exists("half")
-
-
-def test_a_file_that_finds_no_room_at_exit_is_reported(rig, admin, volume, fs):
-    fs.pipe("notes", b"old")
-    admin.run(SetVolume(volume.encode(), 65536, 9))
-    script = "import pickle, sys; file = pickle.load(sys.stdin.buffer).open('notes', 'wb'); file.write(b'a' * 100_000)"
-    command = [sys.executable, "-c", script]
-    done = subprocess.run(command, input=pickle.dumps(fs), stderr=subprocess.PIPE, timeout=4 * SECONDS, check=False)
-    assert b"/notes has failed: [Errno 28]" in done.stderr
-    assert fs.cat("notes") == b"old"
+def test_a_file_that_is_open_at_exit_keeps_its_old_contents_and_is_reported(fs):
+    unclosed = ["/appended", "/large", "/text"]
+    fs.pipe(dict.fromkeys(unclosed, b"old"))
+    command = [sys.executable, "-c", LEFT_OPEN]
+    done = subprocess.run(command, input=pickle.dumps(fs), stderr=subprocess.PIPE, timeout=4 * SECONDS, check=True)
+    assert sorted(done.stderr.decode().splitlines()) == [
+        f"quorate: writing {path} has failed: it was still open at exit, and may be incomplete. Close it to store it"
+        for path in unclosed
+    ]
+    assert fs.cat(fs.find("/")) == {**dict.fromkeys(unclosed, b"old"), "/late": b"new"}
 
 
 @pytest.mark.parametrize("is_closed_by_wrapper", [True, False])

@@ -8,7 +8,6 @@ import logging
 import operator
 import os
 import sys
-import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import IO, Any, Final, NoReturn
@@ -21,7 +20,6 @@ from quorate.files.client import refusal
 from quorate.files.paths.connection import about, detached
 from quorate.files.paths.remote import Remote
 from quorate.files.paths.streams import Appender, Draft, Source
-from quorate.host.file_wrappers import Wrappers
 
 _LINE_BYTES: Final = 4096
 _FAILED: Final = "quorate: writing %s has failed: %s"
@@ -67,7 +65,7 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
     ) -> None:
         self._path = place.path
         self._sink = sink
-        self._pid, self._thread = os.getpid(), threading.current_thread()
+        self._pid = os.getpid()
         self._failure: BaseException | None = None
         super().__init__(fs, place.path.decode("utf-8", "surrogateescape"), mode, **options)
         self.loc = place.file.size if mode == "ab" and place.file else 0
@@ -191,24 +189,15 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
             raise
 
 
-def _close_at_exit() -> None:
-    """Store the files that are still open. Python would close them too late, after it has ended the client's thread."""
-    running = set(threading.enumerate()) - {threading.current_thread()}  # daemon threads, which may be half done
-    writers = [one for one in _writers if not one.closed and one._pid == os.getpid() and one._thread not in running]
-    if not writers:
-        return
-    wrappers = Wrappers()
-    for writer in writers:
-        try:
-            for file in wrappers.outermost_first(writer):
-                file.close()
-        except Exception as error:  # noqa: BLE001 (nobody could catch it)
-            if not writer.closed:  # a wrapper has failed; the file reports its own failures
-                _log.warning(_FAILED, writer.path, str(error))
-                writer.discard()
+def _discard_open_files() -> None:
+    """Report the files that are open at exit. Storing one could replace a whole file by a truncated one, as a wrapper
+    such as pyarrow's writes its end only when Python frees it, after the client's thread has ended."""
+    for writer in [one for one in _writers if not one.closed and one._pid == os.getpid()]:
+        _log.warning(_FAILED, writer.path, "it was still open at exit, and may be incomplete. Close it to store it")
+        writer.discard()
 
 
-last_calls.append(_close_at_exit)
+last_calls.append(_discard_open_files)
 
 
 class _CommitWhenFreed:
