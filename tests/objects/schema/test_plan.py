@@ -328,5 +328,6 @@ def test_format_6_asks_before_a_migration_gets_an_edited_enum(bank_of):
     plan = bank.plan(field + migration, after)
     assert plan.may_lose_values
     assert "the changed enum State" in " ".join(plan.warnings)
+    assert bank.plan((field + migration).replace("State", "Stage"), after.replace("State", "Stage")).may_lose_values
     assert not bank.plan(field + migration, before).may_lose_values
     assert not bank.plan(field, after).may_lose_values

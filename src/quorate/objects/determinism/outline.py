@@ -20,6 +20,12 @@ def tree_of(source: str | bytes) -> ast.Module:
     return ast.parse(source)
 
 
+def nodes_of(source: bytes) -> Iterator[ast.AST]:
+    """Yield all nodes of a file. One that cannot be parsed is never imported, and has none."""
+    with suppress(SyntaxError, ValueError):
+        yield from ast.walk(tree_of(source))
+
+
 def module_in(file: str) -> str:
     """Convert a path relative to the import root into a module name."""
     return file.removesuffix("/__init__.py").removesuffix(".py").replace("/", ".")

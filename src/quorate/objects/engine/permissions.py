@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Final, Literal, TypeVar, get_args, get_origin
 
@@ -12,7 +11,7 @@ from quorate.objects.coordination.deliveries import GIVE_BACK
 from quorate.objects.coordination.lock_queues import WAIT
 from quorate.objects.declaration.classes import class_info
 from quorate.objects.declaration.methods import Method, served_parameters
-from quorate.objects.determinism.outline import SOURCES_KEPT, tree_of
+from quorate.objects.determinism.outline import SOURCES_KEPT, nodes_of
 
 _Class = TypeVar("_Class")
 _Check = TypeVar("_Check", bound=Callable[[Any], bool])
@@ -82,11 +81,10 @@ def names_caller(sources: Iterable[bytes]) -> bool:
 
 @lru_cache(SOURCES_KEPT)
 def _names_caller(source: bytes) -> bool:
-    with suppress(SyntaxError, ValueError):  # a file that is never imported
-        for node in ast.walk(tree_of(source)):
-            match node:
-                case ast.Name(id=name) | ast.Attribute(attr=name) | ast.alias(name=name) if name in _CALLER_NAMES:
-                    return True
+    for node in nodes_of(source):
+        match node:
+            case ast.Name(id=name) | ast.Attribute(attr=name) | ast.alias(name=name) if name in _CALLER_NAMES:
+                return True
     return False
 
 

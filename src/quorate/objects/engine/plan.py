@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from itertools import product
 from typing import Final, NamedTuple
 
 from quorate import features
 from quorate.objects.declaration.classes import ClassInfo, is_replicated
 from quorate.objects.declaration.fingerprints import constants_of, name_of_migration
-from quorate.objects.determinism.outline import tree_of
+from quorate.objects.determinism.outline import nodes_of
 from quorate.objects.determinism.static_analysis import mistakes_in
 from quorate.objects.engine.declarations import unenforceable, unsupported_annotations
 from quorate.objects.engine.losses import hidden_by_properties
@@ -23,7 +22,7 @@ from quorate.objects.engine.permissions import checks_of, names_caller
 from quorate.objects.schema.class_attributes import removed_attributes, unannotated_attributes
 from quorate.objects.schema.migrations import Catalogue, History, likely_mistakes, updated
 from quorate.objects.schema.near_misses import misplaced
-from quorate.objects.schema.record_changes import RecordChange, enums_in, record_changes
+from quorate.objects.schema.record_changes import RecordChange, record_changes
 from quorate.objects.schema.type_schemas import becomes_set, records_in, type_schema_of
 from quorate.objects.values.annotations import excluded_fields
 from quorate.objects.values.hints import ANY, classes_of
@@ -84,7 +83,7 @@ def plan_upgrade(
             losses += (*comparison.losses(attributes), *comparison.new_sets(attributes), *comparison.repetitions())
             losses += comparison.lost_attributes(removed, attributes)
             if state_format < features.ENUMS_IN_MIGRATIONS and after.classes[name].level > history.level:
-                losses += _edited_enums(info, sources)  # in later formats the replicas refuse a new value
+                losses += _edited_enums(before, sources, info)
             unreadable += comparison.unreadable()
             if history.declared is not None and after.classes[name].level <= history.level:
                 losses += hidden_by_properties(name, history.declared.fields, info)
@@ -108,9 +107,13 @@ def _removed_members(before: Catalogue, after: Catalogue) -> Iterator[str]:
         yield from (f"{enum}.{name}" for name in before.enums.get(enum, ()) if name not in members)
 
 
-def _edited_enums(info: ClassInfo, old_sources: Mapping[str, bytes]) -> Iterator[str]:
-    """Report the enums of a class's fields that were edited. Only the old source shows their former values."""
-    for enum in (name.rpartition(".")[2] for name in enums_in([info])):
+def _edited_enums(before: Catalogue, old_sources: Mapping[str, bytes], info: ClassInfo) -> Iterator[str]:
+    """Report the enums that were edited or renamed in a version with a new migration.
+
+    From state format 7 on, replicas compare the members' values (`losses`). Here the old version cannot be imported, so
+    its source must do.
+    """
+    for enum in (name.rpartition(".")[2] for name in before.enums):
         old, new = (_definitions(enum, sources) for sources in (old_sources, info.sources))
         if old and old != new:
             yield (
@@ -120,12 +123,8 @@ def _edited_enums(info: ClassInfo, old_sources: Mapping[str, bytes]) -> Iterator
 
 
 def _definitions(name: str, sources: Mapping[str, bytes]) -> set[str]:
-    found = set[str]()
-    for source in sources.values():
-        with suppress(SyntaxError, ValueError):  # a file that is never imported
-            classes = (node for node in ast.walk(tree_of(source)) if isinstance(node, ast.ClassDef))
-            found.update(ast.dump(node) for node in classes if node.name == name)
-    return found
+    nodes = (node for source in sources.values() for node in nodes_of(source))
+    return {ast.dump(node) for node in nodes if isinstance(node, ast.ClassDef) and node.name == name}
 
 
 def _new_rules(before: Catalogue, after: Catalogue, infos: Iterable[ClassInfo]) -> list[str]:

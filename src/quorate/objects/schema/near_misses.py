@@ -18,7 +18,7 @@ from typing import Any, Final
 from quorate.objects.declaration.classes import ClassInfo, is_replicated
 from quorate.objects.declaration.fingerprints import LABEL, definition_of, name_of_migration
 from quorate.objects.declaration.methods import Method
-from quorate.objects.determinism.outline import SOURCES_KEPT, tree_of
+from quorate.objects.determinism.outline import SOURCES_KEPT, nodes_of
 
 _LIKE_UPGRADE: Final = re.compile("upgrad|migrat", re.IGNORECASE)
 _LIKE_OLD: Final = re.compile(r"(\b|_)(old|prev|before|former|legacy|stored)|: (dict|Mapping)", re.IGNORECASE)
@@ -141,16 +141,12 @@ def _takes_only_old(function: Any) -> bool:
 
 def _is_used(name: str, info: ClassInfo) -> bool:
     """Whether the version's code references a function outside its definition."""
-    for source in info.sources.values():
-        with suppress(SyntaxError, ValueError):  # a file that is never imported
-            if name.encode() in source and name in _names_read_in(source):
-                return True
-    return False
+    return any(name.encode() in source and name in _names_read_in(source) for source in info.sources.values())
 
 
 @lru_cache(SOURCES_KEPT)
 def _names_read_in(source: bytes) -> frozenset[str]:
-    nodes = (node for node in ast.walk(tree_of(source)) if isinstance(node, ast.Name | ast.Attribute))
+    nodes = (node for node in nodes_of(source) if isinstance(node, ast.Name | ast.Attribute))
     return frozenset(one.id if isinstance(one, ast.Name) else one.attr for one in nodes if type(one.ctx) is ast.Load)
 
 
