@@ -28,8 +28,8 @@ class Index(Generic[_Key, _Value]):
     without an annotation. In a method it is an `IndexView`.
 
     It follows every change, also one made in place. A record with None in the first field is left out. None in a later
-    field comes first, and is within no bounds. With *unique*, a call raises `DuplicateKey` if at its end two records
-    have equal fields, none of which is None.
+    field sorts first, but a range on that field omits it. With *unique*, a call raises `DuplicateKey` if at its end two
+    records have equal fields, none of which is None.
 
     Example: `by_payer = quorate.Index(payments, "payer", "day")`
     """

@@ -268,16 +268,19 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             )
 
     def _find_in_format_2(self, head: _Head, key: Any) -> tuple[bytes, Entry] | None:
+        # `(1,)` and `frozenset([1])` have the same plain form `[1]`, which is all that JSON can send. From state
+        # format 7 on, two such keys match only if one of them is that plain form.
+        matches_any = not has_feature(features.DISTINCT_KEYS)
         for one in (key, self._contents.key.adapt(key)):
             with suppress(TypeError, OverflowError, ValueError):
                 entry = self._entry(head, place := calls.encode(one))
                 if entry is not None and entry.key is None:
                     return place, entry
-                if entry is not None and self._contents.key is VARIABLE and _may_stand_in(entry.key or place, place):
+                if entry is not None and self._contents.key is VARIABLE and (matches_any or entry.key in (b"", place)):
                     return place, entry
                 meant = self._rows.get(self._prefix(head) + ALIAS + place)
                 # Two classes with equal fields have one alias.
-                if meant is not None and parts_of(key) is None and _may_stand_in(codec.write(key), place):
+                if meant is not None and parts_of(key) is None and (matches_any or codec.write(key) == place):
                     return meant, self._known(meant)
         return None
 
@@ -435,12 +438,6 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
 def _as_dict(other: Any) -> dict[Any, Any]:
     """Copy a `Map` to a `dict`. Other mappings are kept, as they may decide a result's class, like `defaultdict`."""
     return other.copy() if isinstance(other, Map) else cast(dict[Any, Any], other)
-
-
-def _may_stand_in(written: bytes, plain: bytes) -> bool:
-    """Whether an encoded key may stand for another with the same *plain* form. Only that form itself may, which is all
-    that JSON can send: `[1]` finds `(1,)` or `frozenset([1])`, but these do not find each other."""
-    return written == plain or not has_feature(features.DISTINCT_KEYS)
 
 
 def _have_other_members(key: Any, other: Any) -> bool:
