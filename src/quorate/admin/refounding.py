@@ -92,7 +92,7 @@ def begin_with_backup(new: ClusterConfiguration, origin: Origin, near: Path, ui:
     new = replace(new, cluster_id=anchor.configuration.cluster_id, restored=True, beginning=beginning)
     with ui.progress("reading", 1) as report, first_checkpoint(origin.backup, anchor, new, near, report) as first:
         beginning = replace(beginning, sequence_number=first.state.sequence_number, digest=first.digest.hex())
-    for line in first.lost_checks:
+    for line in first.lost_by_format:
         ui.warn(line)
     if first.summary.may_be_missing is not None:
         ui.tell(f"WARNING: {first.summary.may_be_missing}")
@@ -186,13 +186,13 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) 
 
 
 def _review(first: First, folder: Path, ui: UI) -> None:
-    """Ask before a restore that loses checks or lets revoked keys in again, and list the keys that it admits.
+    """Ask before a restore that loses checks or rights, or admits revoked keys again. List the keys that it admits.
 
     A member cannot leave a key out, as all must restore the state that was endorsed.
     """
     admitted = [row.grant for row in decode_rows(first.state.tables.access) if not row.revoked_at]
     # A lost log needs no question: the endorsers' logs show that the backup is complete, or they have accepted a loss.
-    (revoked, _), harms = revocations_known_to(folder), list(first.lost_checks)
+    (revoked, _), harms = revocations_known_to(folder), list(first.lost_by_format)
     if names := ", ".join(one.name for one in admitted if one.public_key in revoked):
         harms.append(f"the keys of {names} were revoked since, and must be revoked again")
     ui.accept(harms)

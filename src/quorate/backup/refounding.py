@@ -51,8 +51,8 @@ class First(NamedTuple):
     sources: tuple[bytes, ...]
     last: int
     """The sequence number of the last batch that is restored."""
-    lost_checks: Sequence[str] = ()
-    """The stored classes that lose a check, as the new cluster has a newer state format."""
+    lost_by_format: Sequence[str] = ()
+    """The checks that classes lose, and the volumes that keys lose, as the new cluster has a newer state format."""
 
 
 def read_header(backup: Path, cluster_id: str, source: str = "") -> BackupReader:
@@ -84,11 +84,12 @@ def first_checkpoint(
         raise BackupRefused(f"{backup} is of another cluster or service than the file that is to begin with it")
     with _restorer(backup, anchor, beginning, report) as restorer, restorer.filling(near) as filling:
         summary, state = restorer.state(filling)
+        lost = restorer.lost_by_format(state, new)
         last, interval = state.sequence_number, new.settings.checkpoint_interval
         number = max(1, -(-last // interval)) * interval
         state = state._replace(sequence_number=number, tables=_tables_for(new, state, number, beginning.time))
         digest = checkpoint_digest(state.service_digest, state.tables.digest())
-        yield First(summary, state, digest, restorer.different, restorer.sources, last, restorer.checks_lost_in(new))
+        yield First(summary, state, digest, restorer.different, restorer.sources, last, lost)
 
 
 @contextmanager

@@ -36,7 +36,7 @@ from quorate.backup.installation import (
     write_storage,
 )
 from quorate.backup.replay import Executor, State, configuration_after
-from quorate.backup.revocations import denials_known_to, narrowed_keys, note_revocations, revocations_known_to
+from quorate.backup.revocations import narrowed_keys, note_revocations, restrictions_known_to
 from quorate.backup.verification import Anchor, Summary, verify
 from quorate.config import ClusterConfiguration, Settings
 from quorate.contract.hooks import hooks_of
@@ -67,7 +67,6 @@ from quorate.objects.engine.service import ObjectsService
 from quorate.runtime.disk.durability import STORAGE_FOLDER
 from quorate.runtime.lifetime import MARKER_FILE, hold_folder
 from quorate.services.loading import load_service
-from quorate.services.registry import describe
 
 _FROZEN: Final = "\n# A private copy. Without this line its clock runs: keys expire, and timers fire.\nfrozen_at = {}\n"
 _UNKNOWN_RESTRICTIONS: Final = (
@@ -175,10 +174,14 @@ class Restorer:
         self._doubts: list[str] = []
         self._revoked_later: set[bytes] = set()
         self._denials: set[bytes] = set()
+        self._knows_all_restrictions = True
 
-    def checks_lost_in(self, new: ClusterConfiguration) -> list[str]:
-        """After `state`, name the stored classes that lose a check by the state format of *new*."""
-        return self._lost_checks if new.state_format >= features.PLAIN_RECORDS else []
+    def lost_by_format(self, state: State, new: ClusterConfiguration) -> list[str]:
+        """Name the classes that lose a check, and the keys that lose volumes, if *state* gets the format of *new*."""
+        lost = self._lost_checks if new.state_format >= features.PLAIN_RECORDS else []
+        if state.tables.state_format < features.WHOLE_VOLUME_NAMES <= new.state_format:
+            return lost + narrowed_keys(new.service, decode_rows(state.tables.access))
+        return lost
 
     def into_new_folder(self, directory: FilePath, wanted: Wanted) -> Restored:
         """Make the folder of a new cluster, with new keys. Nothing is left behind when that fails."""
@@ -240,10 +243,13 @@ class Restorer:
     def _learn_restrictions(self, *clients: FilePath) -> None:
         """Find the rights that were taken away after the backup, in these folders and in that of the trusted keys."""
         folders = dict.fromkeys(filter(None, (*clients, self._anchor.folder)))
-        self._revoked_later.update(*(revocations_known_to(folder)[0] for folder in folders))
-        self._denials, is_complete = denials_known_to(folders, self._reader)
-        if not is_complete and not self._is_private:
-            self._doubts.append(_UNKNOWN_RESTRICTIONS)
+        revoked, self._denials, self._knows_all_restrictions = restrictions_known_to(folders, self._reader)
+        self._revoked_later |= revoked
+
+    def _may_give_back_rights(self, summary: Summary) -> bool:
+        # A complete backup from the folders of stopped replicas ends where the cluster did, so nothing came after it.
+        ends_with_cluster = summary.tail is not None and summary.loss is None and not self._choices.skipped
+        return not (self._knows_all_restrictions or ends_with_cluster or self._is_private)
 
     def _authorities(self) -> str:
         """Return the CA certificates that the old cluster trusted, from the backup and the operator's folder."""
@@ -264,8 +270,8 @@ class Restorer:
             _refuse_disputed_state(summary, supplement.tail.notes)
         self._module = classes.unpack(configuration.service, supplement.sources, summary.version)
         service = load_service(configuration.service, configuration.settings) if filling is None else filling.service
-        is_changed = isinstance(service, ObjectsService) or self._is_private or self._denials
-        if summary.last == summary.sequence_number and not is_changed:
+        needs_final_changes = isinstance(service, ObjectsService) or self._is_private or self._denials
+        if summary.last == summary.sequence_number and not needs_final_changes:
             return summary, state
         executor = Executor(configuration, service, state)
         if isinstance(service, ObjectsService):
@@ -289,8 +295,8 @@ class Restorer:
             service.raise_token_floor(max(self._time, executor.agreed_time.now))
         if self._is_private and (forget_clients := hooks_of(service).forget_clients) is not None:
             forget_clients()
-        if self._denials and (denials := describe(configuration.service).denials) is not None:
-            denials.add(service, sorted(self._denials))
+        if (add_denials := hooks_of(service).add_denials) is not None:
+            add_denials(sorted(self._denials))
         return executor.state()
 
     def _first_tables(
@@ -298,9 +304,6 @@ class Restorer:
     ) -> tuple[TablesSnapshot, str | None]:
         """The tables of the first checkpoint, and the name under which the client in *folder* was added, if it was."""
         client = load_client(folder, self._passphrase_of)[0].public_key
-        if state.tables.state_format < features.WHOLE_VOLUME_NAMES <= configuration.state_format:
-            self._doubts += narrowed_keys(configuration.service, decode_rows(state.tables.access))
-        self.accept([*self.checks_lost_in(configuration), *self._doubts])
         # Clients take the features of the file's format for granted, so the state must not be older.
         tables = replace(state.tables, state_format=max(state.tables.state_format, configuration.state_format))
         tables, administrator = let_in(shut_out(tables, self._revoked_later, number), client)
@@ -317,6 +320,9 @@ class Restorer:
         self, cluster: ClusterFolder, configuration: ClusterConfiguration, summary: Summary, state: State
     ) -> Restored:
         """Write each replica's initial storage, and verify it by loading it."""
+        if self._may_give_back_rights(summary):
+            self._doubts.append(_UNKNOWN_RESTRICTIONS)
+        self.accept([*self.lost_by_format(state, configuration), *self._doubts])
         interval = configuration.settings.checkpoint_interval
         number = max(1, -(-state.sequence_number // interval)) * interval
         tables, administrator = self._first_tables(state, configuration, cluster.client(), number)

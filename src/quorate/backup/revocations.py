@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.files import read_text
@@ -43,6 +43,15 @@ REVOKED_FILE: Final = "revoked"
 _UNREADABLE: Final = (BackupRefused, ConfigurationError, MalformedMessage, StorageDamaged, OSError)
 
 
+class Restrictions(NamedTuple):
+    """The rights that were taken away from keys, which a restore must not give back."""
+
+    revoked: set[bytes]
+    denials: set[bytes]
+    is_complete: bool
+    """Whether enough of the replicas that were asked have run since the backup to know them all."""
+
+
 def revocations_known_to(folder: Path) -> tuple[set[bytes], list[str]]:
     """Return the revoked keys that a member's folder knows. A cluster's `client` also asks the replicas beside it.
 
@@ -62,14 +71,14 @@ def revocations_known_to(folder: Path) -> tuple[set[bytes], list[str]]:
     return revoked, []
 
 
-def denials_known_to(folders: Iterable[Path], backup: BackupReader) -> tuple[set[bytes], bool]:
-    """Return the denials of the service that the replicas in or beside these members' *folders* know, and whether
-    enough of them have run since *backup* to know every later denial and revocation."""
-    denials, witnesses, needed = set[bytes](), set[str | None](), 1
+def restrictions_known_to(folders: Collection[Path], backup: BackupReader) -> Restrictions:
+    """Return the restrictions that these members' *folders* know, and the replicas beside them."""
+    revoked, denials, witnesses, needed = set[bytes]().union(*map(_listed, folders)), set[bytes](), set[str | None](), 1
     for path in dict.fromkeys(path for folder in folders for path in _replicas_at(folder)):
         with suppress(*_UNREADABLE):
             identity = identify(path)
             log = read_log(replica := load_copy(path, identity.public_key))
+            revoked.update(_logged(log))
             if not identity.is_present or highest_known(log.records) < backup.description.sequence_number:
                 continue
             denials |= _denials_of(replica, log)
@@ -78,12 +87,12 @@ def denials_known_to(folders: Iterable[Path], backup: BackupReader) -> tuple[set
             if has_run and own.cluster_id == backup.configuration.cluster_id:
                 witnesses.add(identity.public_key)
                 needed = max(needed, witnesses_needed(own.replica_count))
-    return denials, len(witnesses) >= needed
+    return Restrictions(revoked, denials, len(witnesses) >= needed)
 
 
 def _denials_of(replica: ReplicaFolder, log: Log) -> set[bytes]:
     """Return the denials in a replica's stable checkpoint and later batches. Raises StorageDamaged."""
-    if (denials := describe(replica.configuration.service).denials) is None:
+    if (read_denials := describe(replica.configuration.service).read_denials) is None:
         return set()
     leaves, damage = StateLog(storage_of(replica), owner_of(replica)).load(log.stable)
     if damage is not None:
@@ -94,7 +103,8 @@ def _denials_of(replica: ReplicaFolder, log: Log) -> set[bytes]:
         if request.session and (grant := core.tables.access.find(request.client)) and grant.is_administrator
         for operation in request.operations
     )
-    return denials.find(leaves, operations, replica.configuration.settings.multi_party)
+    # With `multi_party` a request needs a permit, and the log does not show whether it had one.
+    return read_denials(leaves, operations, may_lift=not replica.configuration.settings.multi_party)
 
 
 def narrowed_keys(service: str, rows: Iterable[AccessRow]) -> list[str]:

@@ -91,6 +91,9 @@ class Hooks:
     record_changes: Callable[[dict[Path, bytes]], None] | None
     """From now on, put each changed leaf into this dictionary. That saves searching the tree at a checkpoint."""
 
+    add_denials: Callable[[Sequence[bytes]], None] | None
+    """In a restore, deny again what was denied to keys after the backup (`Description.read_denials`)."""
+
     forget_clients: Callable[[], None] | None
     """End all that is held or reserved for clients. A restore calls it for a private copy, which the old clients cannot
     reach, and whose clock ends nothing."""

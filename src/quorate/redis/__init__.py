@@ -3,7 +3,7 @@ laboratory."""
 
 from typing import Final
 
-from quorate.services.registry import PASSWORD_FILE, Denials, Description, Gateway, lazy
+from quorate.services.registry import PASSWORD_FILE, Description, Gateway, lazy
 
 DESCRIPTION: Final = Description(
     service="quorate.redis.engine:RedisService",
@@ -27,8 +27,5 @@ DESCRIPTION: Final = Description(
     callers=lazy("quorate.redis.lab.callers:callers_of_redis"),
     endless_calls=lazy("quorate.redis.lab.endless_scripts:EndlessScripts"),
     checks_prefixes=True,
-    denials=Denials(
-        find=lazy("quorate.redis.engine.script_access:denials_in"),
-        add=lambda service, denials: service.add_denials(denials),
-    ),
+    read_denials=lazy("quorate.redis.engine.script_access:read_denials"),
 )

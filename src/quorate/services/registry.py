@@ -6,7 +6,7 @@ which service it works on; it asks the description. docs/internals/new-service.m
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
@@ -73,16 +73,6 @@ HTTP_GATEWAY: Final = Gateway(
 """The optional gateway of every service that `has_classes`."""
 
 
-class Denials(NamedTuple):
-    """Carries the rights that were taken away from keys into a restored state. Only the service reads a denial."""
-
-    find: Callable[[Mapping[Path, bytes], Iterable[bytes], bool], set[bytes]]
-    """Returns the denials in the leaves of a state, after these operations of administrators. The last argument is
-    `multi_party`."""
-    add: Callable[[Any, Iterable[bytes]], None]
-    """Puts denials into a service."""
-
-
 class Description(NamedTuple):
     """A service's metadata and hooks for the commands. The defaults suit one whose operations and results are text.
 
@@ -129,8 +119,9 @@ class Description(NamedTuple):
     """For `client add`: whether the service is known to enforce a key's prefixes. Replicated classes always do."""
     is_whole_name: Callable[[bytes], bool] | None = None
     """For `upgrade` and `restore`: whether a key's prefix opens only that one name from state format 7 on."""
-    denials: Denials | None = None
-    """For `restore`, if the service's own state can take rights away from a key."""
+    read_denials: Callable[..., set[bytes]] | None = None
+    """For `restore`, if the service's state can deny rights to a key: returns the denials that a replica's files have,
+    as bytes for the hook `add_denials`. See `redis.engine.script_access.read_denials` for the arguments."""
 
 
 def describe(name: str) -> Description:
@@ -166,8 +157,8 @@ def resolve(target: str) -> Any:
 def lazy(target: str) -> Callable[..., Any]:
     """The function or class `module:name`. Its module is imported at the first call."""
 
-    def call(*arguments: object) -> Any:
-        return resolve(target)(*arguments)
+    def call(*arguments: object, **options: object) -> Any:
+        return resolve(target)(*arguments, **options)
 
     return call
 

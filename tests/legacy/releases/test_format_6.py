@@ -22,9 +22,13 @@ import shutil
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from legacy.releases.archives import unpack_archive
 from quorate import connect_sync
+from quorate.backup.refounding import first_checkpoint, read_header
+from quorate.backup.verification import anchor_of
+from quorate.config import Beginning
 from quorate.files.client import Files
 from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.operations import ROOT, Lookup, Read, Write
@@ -121,6 +125,12 @@ def test_a_key_loses_volumes_only_after_a_yes(start):
         refusal = done(*command, code=1)
         assert "the prefix user of the key one" in refusal
         assert "several" not in refusal
+    backup, folder = Path("keys.backup"), Path("files")
+    anchor = anchor_of(read_header(backup, ""), folder, None)
+    old, beginning = anchor.configuration, Beginning(0, "0" * 64, 1, "0" * 64)
+    joint = replace(old, clients=old.clients[:1], state_format=STATE_FORMAT, beginning=beginning)
+    with first_checkpoint(backup, anchor, joint, folder, lambda *_: None) as first:
+        assert "the prefix user of the key one" in first.lost_by_format[0]
     assert cluster.status()["state_format"] == 6
     done("upgrade", "files", "--yes", "--timeout", "60")
     assert cluster.status()["state_format"] == STATE_FORMAT

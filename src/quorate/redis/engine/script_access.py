@@ -60,19 +60,20 @@ def decode_denied(result: bytes) -> list[bytes]:
         raise MalformedMessage(result.decode(errors="replace").removeprefix("-").strip()) from None
 
 
-def denials_in(leaves: Mapping[Path, bytes], operations: Iterable[bytes], needs_permits: bool) -> set[bytes]:
-    """Return the keys of the deny lists' rows in the *leaves* of a state, after these *operations* of administrators.
+def read_denials(leaves: Mapping[Path, bytes], operations: Iterable[bytes], *, may_lift: bool) -> set[bytes]:
+    """Return the row keys of the deny lists, from a checkpoint's *leaves* and the administrators' later *operations*.
 
-    If they need permits, they may have been refused. Then none of them lifts a denial.
+    An operation that lifts a denial counts only with *may_lift*.
     """
-    tables = (msgspec.msgpack.decode(leaves[path] or b"\x90") for path in leaves if path[:1] == (DATABASES,))
-    denials = {key for rows in tables for key in rows[::2] if key.startswith(tuple(_KEYS.values()))}
+    # The service's own table follows those of the databases. A leaf has keys and values in turn.
+    own_leaves = (msgspec.msgpack.decode(leaf) for path, leaf in leaves.items() if leaf and path[:1] == (DATABASES,))
+    denials = {key for rows in own_leaves for key in rows[::2] if key.startswith(tuple(_KEYS.values()))}
     for operation in filter(is_script_access, operations):
         with suppress(msgspec.DecodeError, UnicodeDecodeError):
             asked = msgspec.msgpack.decode(operation, type=ScriptAccess | EraseAccess)
             if asked.client is not None and asked.is_denied:
                 denials.add(_KEYS[type(asked)] + asked.client)
-            elif asked.client is not None and not needs_permits:
+            elif asked.client is not None and may_lift:
                 denials.discard(_KEYS[type(asked)] + asked.client)
     return denials
 
@@ -90,7 +91,7 @@ class DeniedClients:
         self._table.put(_KEYS[ScriptAccess] + client, 1)
 
     def add(self, denials: Iterable[bytes]) -> None:
-        """Add the rows that `denials_in` has found in another state."""
+        """Add the rows that `read_denials` has found in another state."""
         for key in denials:
             self._table.put(key, 1)
 
