@@ -124,6 +124,7 @@ class Description(NamedTuple):
     as bytes for the hook `add_denials`. See `redis.engine.script_access.read_denials` for the arguments."""
 
 
+@cache
 def describe(name: str) -> Description:
     """The description of a service. A user's service has the defaults, and is not imported here."""
     if name not in BUILT_IN:
