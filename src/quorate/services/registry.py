@@ -124,12 +124,11 @@ class Description(NamedTuple):
     as bytes for the hook `add_denials`. See `redis.engine.script_access.read_denials` for the arguments."""
 
 
-@cache
 def describe(name: str) -> Description:
     """The description of a service. A user's service has the defaults, and is not imported here."""
     if name not in BUILT_IN:
         return Description(_MOVED_CLASSES.get(name, name))
-    return cast(Description, import_module(BUILT_IN[name]).DESCRIPTION)
+    return cast(Description, resolve(f"{BUILT_IN[name]}:DESCRIPTION"))
 
 
 def has_classes(name: str) -> bool:
