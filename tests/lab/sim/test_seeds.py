@@ -98,6 +98,11 @@ def test_a_read_of_a_client_that_is_shut_out_is_not_declined_either() -> None:
     survives(50001050, "access", 4, defaults=False)
 
 
+@pytest.mark.long
+def test_a_recovery_ends_although_the_primary_delays_each_null_request() -> None:
+    assert survives(1073769658769, "troubled-sites", 7).outcome.happened["recovery"] == 1
+
+
 @pytest.mark.parametrize("turn", long_except(range(10), [0, 1]))
 def test_fresh_seeds(turn: int) -> None:
     """The failure says which seed it was; add it to the ones above then."""
