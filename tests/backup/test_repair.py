@@ -79,7 +79,7 @@ def test_an_interrupted_repair_is_finished_by_the_printed_command(shop, monkeypa
             repair(shop)
     refusal = CliRunner().invoke(cli, [*command, str(shop.path)])
     remedy = shlex.split(re.search("`quorate (restore .* --adopt)`", refusal.output)[1])
-    assert (refusal.exit_code, CliRunner().invoke(cli, remedy).exit_code) == (2, 0)
+    assert (refusal.exit_code, CliRunner().invoke(cli, [*remedy, "--yes"]).exit_code) == (2, 0)
     assert not (shop.path / installation.UNFINISHED_FILE).exists()
 
 

@@ -174,7 +174,6 @@ class Restorer:
         self._doubts: list[str] = []
         self._revoked_later: set[bytes] = set()
         self._denials: set[bytes] = set()
-        self._knows_all_restrictions = True
 
     def lost_by_format(self, state: State, new: ClusterConfiguration) -> list[str]:
         """Name the classes that lose a check, and the keys that lose volumes, if *state* gets the format of *new*."""
@@ -243,13 +242,11 @@ class Restorer:
     def _learn_restrictions(self, *clients: FilePath) -> None:
         """Find the rights that were taken away after the backup, in these folders and in that of the trusted keys."""
         folders = dict.fromkeys(filter(None, (*clients, self._anchor.folder)))
-        revoked, self._denials, self._knows_all_restrictions = restrictions_known_to(folders, self._reader)
+        revoked, self._denials, is_complete = restrictions_known_to(folders, self._reader)
         self._revoked_later |= revoked
-
-    def _may_give_back_rights(self, summary: Summary) -> bool:
-        # A complete backup from the folders of stopped replicas ends where the cluster did, so nothing came after it.
-        ends_with_cluster = summary.tail is not None and summary.loss is None and not self._choices.skipped
-        return not (self._knows_all_restrictions or ends_with_cluster or self._is_private)
+        # Even a complete backup of stopped replicas does not show whether they ran again afterwards.
+        if not is_complete and not self._is_private:
+            self._doubts.append(_UNKNOWN_RESTRICTIONS)
 
     def _authorities(self) -> str:
         """Return the CA certificates that the old cluster trusted, from the backup and the operator's folder."""
@@ -320,8 +317,6 @@ class Restorer:
         self, cluster: ClusterFolder, configuration: ClusterConfiguration, summary: Summary, state: State
     ) -> Restored:
         """Write each replica's initial storage, and verify it by loading it."""
-        if self._may_give_back_rights(summary):
-            self._doubts.append(_UNKNOWN_RESTRICTIONS)
         self.accept([*self.lost_by_format(state, configuration), *self._doubts])
         interval = configuration.settings.checkpoint_interval
         number = max(1, -(-state.sequence_number // interval)) * interval

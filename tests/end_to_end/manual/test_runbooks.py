@@ -60,7 +60,8 @@ class Operator:
 
     def follow(self, page: str, heading: str) -> str:
         printed = ""
-        for command in commands_of(page, heading):
+        for line in commands_of(page, heading):
+            command = line.replace("quorate restore ", "quorate restore --yes ")  # the reader answers its question
             for number in range(self.replica_count if EACH in command else 1):
                 printed += self.run(command.replace("replica-0", f"replica-{number}"))
         return printed
@@ -198,7 +199,7 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
 
     printed = operator.follow("trouble.md", "Disaster recovery")
     assert "by the folders of replicas 1, 2: all that was acknowledged" in printed
-    assert "WARNING" not in printed
+    assert re.findall(r"WARNING: (\w+ \w+)", printed) == ["revoked keys"]
     operator.wait_for("app")
     assert operator.redis("app", "STRLEN large") == [b":%d\r\n" % len(large)]
     count_on(3)
@@ -262,7 +263,7 @@ def test_classes_on_a_new_machine(operator: Operator, tmp_path: Path) -> None:
 
     fingerprint = json.loads(operator.run("quorate backup shop/replica-0 shop.backup --json"))["fingerprint"]
     operator.run("rm -r shop bank.py bank.versions")
-    printed = operator.run(f"quorate restore shop.backup new --fingerprint {fingerprint}")
+    printed = operator.run(f"quorate restore shop.backup new --fingerprint {fingerprint} --yes")
     assert (tmp_path / "bank.py").read_text() == BANK
     assert "take the new cluster.toml and authority.pem" in printed
     operator.run("cp new/client/authority.pem app/")
