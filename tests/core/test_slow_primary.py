@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from itertools import cycle
+
 import pytest
 from msgspec.structs import replace
 
 from quorate.auth.authenticator import MAC_BYTES
 from quorate.config import Settings
-from quorate.core.state import CLIENTS_MAX, GAPS
+from quorate.core.state import CLIENTS_MAX, GAPS, Mode
 from quorate.core.suspicion import slow_primary
 from quorate.lab.sim.plan import ClientPlan, NetworkPlan, Plan
 from quorate.lab.sim.world import World
@@ -30,6 +32,40 @@ def test_timer_5_a_primary_that_proposes_late_is_left() -> None:
         trace.event == "view-change" and trace.details["reason"] == "the primary proposes late"
         for trace in slow.group.traces[2]
     )
+
+
+def view_after_recovery(rules, delays):
+    """Replica 6 recovers in an idle group. The proposals of replica 0 take these milliseconds, in turn."""
+    group = Group(7, replace(SETTINGS, checkpoint_interval=16), has_entropy=True, rules=rules)
+    turns, due, held = cycle(delays), {}, []
+
+    def reaches(sender, receiver, message):
+        if sender != 0 or not isinstance(message, PrePrepare):
+            return True
+        if message.sequence_number not in due:
+            due[message.sequence_number] = group.now + next(turns) * MILLISECOND
+        held.append((due[message.sequence_number], receiver, message, group.core(0).log.batch(message.digest).data))
+        return False
+
+    group.reaches = reaches
+    group.records[6].clear()
+    group.restart(6, [], lost_votes=True)
+    for _ in range(1000):
+        group.advance(10)
+        while held and held[0][0] <= group.now:
+            _, receiver, message, data = held.pop(0)
+            group.say(0, message, receiver, attachments=(data,))
+        if group.core(6).mode is Mode.NORMAL:
+            return max(group.core(number).view for number in range(7))
+    raise AssertionError("replica 6 has not recovered within ten seconds")
+
+
+@BOTH_RULES
+@pytest.mark.parametrize(
+    ("delays", "view"), [([50], 0), ([800] + [10] * 15, 0), ([150], 1), ([900], 1), ([900, 10, 10], 1)]
+)
+def test_timer_5_a_primary_cannot_draw_out_a_recovery(rules, delays, view) -> None:
+    assert view_after_recovery(rules, delays) == view
 
 
 def test_timer_5_one_that_proposes_as_fast_as_the_others_agree_stays() -> None:

@@ -176,6 +176,7 @@ impl Replica {
         };
         set!(into, pending_gaps, by_client(&pace.pending_gaps)?);
         set!(into, overruns, by_client(&pace.overruns)?);
+        set!(into, null_overrun, pace.null_overrun);
         set!(into, shown, write_ordered(py, &pace.shown)?);
         set!(into, hurried, pace.hurried);
         set!(into, is_slow, pace.is_slow);

@@ -6,7 +6,7 @@ use pyo3::prelude::*;
 
 use super::batch::{Batch, Request};
 use super::estimates::BLOCK_BYTES;
-use super::state::{Pace, Sample};
+use super::state::{Pace, Sample, Timed};
 use super::Replica;
 use crate::python::get;
 use crate::wire::Digest;
@@ -21,6 +21,7 @@ const TIME_FOR_A_BLOCK: i64 = 5_000;
 const SLOWER: i64 = 2;
 const LATENESS_MAX: i64 = 100_000;
 const LATENESS_LASTS: i64 = 32;
+const NULL_REQUESTS_IN_A_TIMEOUT: i64 = 16;
 
 impl Pace {
     fn note_gap(&mut self, client: Digest, gap: i64, overrun: i64) {
@@ -77,6 +78,11 @@ impl Replica {
         }
     }
 
+    /// `slow_primary.lateness`.
+    fn lateness(&self) -> i64 {
+        (self.state.pace.late_until - self.state.now).max(0) / LATENESS_LASTS
+    }
+
     /// `slow_primary.arrived`.
     pub fn request_arrived(&mut self, request: &Request) {
         if self.watches_pace() && !self.is_primary() && request.session != 0 && !self.has_sample(&request.client) {
@@ -125,16 +131,31 @@ impl Replica {
                 }
             }
         }
-        if pace.ordered.is_empty() {
-            return Ok(());
-        }
         let accepted = self.state.now - excused;
-        self.end_gaps(py, accepted, heard, self.state.network.carrying(batch.size))
+        if !self.state.pace.ordered.is_empty() {
+            self.end_gaps(py, accepted, heard, self.state.network.carrying(batch.size))?;
+        }
+        if batch.requests.is_empty() && number <= self.state.awaited && self.watches_pace() {
+            self.null_request_proposed(number, accepted.min(heard));
+        }
+        Ok(())
+    }
+
+    /// `slow_primary.null_request_proposed`.
+    fn null_request_proposed(&mut self, number: u64, proposed_at: i64) {
+        let timers = &self.state.timers;
+        let waited = (proposed_at - timers.started - 2 * self.lateness()).max(0);
+        let gap = if timers.timed == Timed::Number(number) { waited } else { 0 };
+        let longest = timers.base / NULL_REQUESTS_IN_A_TIMEOUT + self.state.network.round_trip;
+        let pace = &mut self.state.pace;
+        pace.null_overrun = (pace.null_overrun + gap - longest).max(0);
+        pace.is_slow |= pace.null_overrun > timers.timeout;
+        pace.is_changed = true;
     }
 
     fn end_gaps(&mut self, py: Python<'_>, accepted: i64, heard: i64, travel: i64) -> PyResult<()> {
         let done = self.state.last_run();
-        let lateness = (self.state.pace.late_until - self.state.now).max(0) / LATENESS_LASTS;
+        let lateness = self.lateness();
         let ordered = self.state.pace.ordered.clone();
         let mut open_gaps = Vec::new();
         for (number, client, since) in ordered {

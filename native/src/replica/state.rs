@@ -158,6 +158,7 @@ pub struct Pace {
     pub ordered: Vec<(u64, Digest, i64)>,
     pub gaps: Ordered<Digest, VecDeque<i64>>,
     pub overruns: Ordered<Digest, i64>,
+    pub null_overrun: i64,
     pub agreements: VecDeque<i64>,
     pub proposed: Option<(u64, i64)>,
     pub pending_gaps: Ordered<Digest, i64>,

@@ -410,6 +410,7 @@ fn read_pace(pace: &Object<'_>) -> PyResult<Pace> {
         late_until: number!(pace, late_until),
         shown: read_ordered(&dict!(pace, shown))?,
         overruns: read_ordered(&dict!(pace, overruns))?,
+        null_overrun: number!(pace, null_overrun),
         began: number!(pace, began),
         hurried: number!(pace, hurried),
         is_slow: read!(pace, is_slow),

@@ -291,6 +291,8 @@ class Pace:
         """Each client's recent proposal delays: how long its sampled requests waited while the primary was idle."""
         self.overruns: dict[bytes, int] = {}
         """By how much each client's gaps have exceeded the limit in total. Each gap takes one agreement off that."""
+        self.null_overrun = 0
+        """By how much the waits for null requests have exceeded their limit in total."""
         self.agreements: deque[int] = deque(maxlen=GAPS)
         """Proposal-to-execution latency of recent sampled requests."""
         self.proposed: tuple[int, int] | None = None
@@ -351,6 +353,7 @@ class Pace:
         self.ordered.clear()
         self.gaps.clear()
         self.overruns.clear()
+        self.null_overrun = 0
         self.pending_gaps.clear()
         self.proposed = None
         self.is_slow = False

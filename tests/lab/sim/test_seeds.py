@@ -99,7 +99,7 @@ def test_a_read_of_a_client_that_is_shut_out_is_not_declined_either() -> None:
 
 
 @pytest.mark.long
-def test_a_recovery_ends_although_the_primary_delays_each_null_request() -> None:
+def test_a_primary_that_delays_each_null_request_of_a_recovery_is_left() -> None:
     assert survives(1073769658769, "troubled-sites", 7).outcome.happened["recovery"] == 1
 
 

@@ -12,6 +12,9 @@ Rule: leave a primary that proposes late although it has nothing else to do.
 4. Exception: f + 1 other replicas were the primary before, and not f + 1 of them were much faster. Then the network or
    the machines are slow. The exception ends after `view_change_timeout_max_ms`, as what the others showed may have been
    a passing trouble. So where all are slow, one view is lost in each such time.
+5. A recovery or a membership change needs hundreds of null requests (REC-4), and no client times those. So the waits
+   for their proposals are added up, each less a sixteenth of `view_change_timeout_ms` and a round trip. The primary is
+   slow once that is a whole timeout.
 
 Example: the replicas agree within 2 ms, and the factor is 4. Gaps of 30 ms exceed 11 ms, so the primary is left.
 
@@ -67,6 +70,8 @@ LATENESS_MAX: Final = 100 * MILLISECOND
 """Maximum lateness that a backup takes into account."""
 LATENESS_LASTS: Final = 32
 """Decay time of a lateness, as a multiple of it: 100 ms of lateness fall to 0 within 3.2 s."""
+NULL_REQUESTS_IN_A_TIMEOUT: Final = 16
+"""The rate of null requests that is expected of a primary. It is low, so that a slow disk costs no view."""
 
 
 def watches(core: Core) -> bool:
@@ -126,6 +131,18 @@ def proposed(core: Core, sequence_number: int, batch: OpenBatch, excused: int, h
             pace.ordered.append(Ordered(sequence_number, request.client, sample.since))
     if pace.ordered:
         end_gaps(core, core.now - excused, heard, core.network.carrying(batch.size))
+    if not batch.frames and sequence_number <= core.awaited and watches(core):
+        null_request_proposed(core, sequence_number, min(core.now - excused, heard))
+
+
+def null_request_proposed(core: Core, sequence_number: int, proposed_at: int) -> None:
+    """Add up how late the awaited null requests are (rule 5 above). One that the view-change timer did not wait for
+    is on time."""
+    pace, timers = core.pace, core.timers
+    gap = max(0, proposed_at - timers.started - 2 * lateness(core)) if timers.timed == sequence_number else 0
+    longest = timers.base // NULL_REQUESTS_IN_A_TIMEOUT + core.network.round_trip
+    pace.null_overrun = max(0, pace.null_overrun + gap - longest)
+    pace.is_slow |= pace.null_overrun > timers.timeout
 
 
 def end_gaps(core: Core, accepted: int, heard: int, travel: int) -> None:

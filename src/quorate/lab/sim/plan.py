@@ -368,12 +368,6 @@ def time_to_heal(settings: Settings, replicas: int) -> int:
     return ((quorums_of(replicas).faults + 3) * settings.view_change_timeout_max_ms + 10_000) * 1_000
 
 
-def time_to_recover(settings: Settings) -> int:
-    """Return how long a faulty primary can draw out a recovery in an idle cluster (REC-4). It may hold back each null
-    request for almost a timeout, and agreeing on it may take as long again."""
-    return (settings.checkpoint_interval + settings.window) * 2 * settings.view_change_timeout_ms * 1_000
-
-
 def liars_of(plan: Plan) -> tuple[TraitorPlan | Takeover, ...]:
     """Return the Byzantine replicas, both permanent and temporary."""
     return (*plan.traitors, *plan.takeovers)

@@ -44,8 +44,6 @@ from quorate.lab.sim.plan import (
     ClockPlan,
     Plan,
     Turned,
-    liars_of,
-    time_to_recover,
 )
 from quorate.lab.sim.register import RegisterService
 from quorate.lab.sim.rules import Rules, rules_named
@@ -332,14 +330,9 @@ class World:
             for client in self.clients:
                 client.stop()
         if self._end is not None:
-            if self.now >= self._deadline():
+            if self.now >= self.plan.safety + self.plan.liveness:
                 self.judge.accuse("liveness", self._end.describe())
             self.schedule(self.now + CHECK_EVERY, self._check)
-
-    def _deadline(self) -> int:
-        plan = self.plan
-        has_recovery = self.happened["recovery"] or any(node.has_lost_votes for node in self.replicas)
-        return plan.safety + plan.liveness + (time_to_recover(plan.settings) if has_recovery and liars_of(plan) else 0)
 
     def _outcome(self) -> Outcome:
         correct = [node for node in self.replicas if node.is_correct]
