@@ -3,7 +3,7 @@
 import json
 import re
 from base64 import b64decode
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date
 from decimal import Decimal
 from enum import Enum, StrEnum
@@ -196,9 +196,38 @@ class Cents:
     amount: int = attrs.field(converter=lambda euros: euros * 100)
 
 
-def test_a_result_that_a_converter_would_change_is_refused():
-    replica, cls = desk_for(Cents)
-    replica.open(cls, "a").put(Cents(1))
+@dataclass
+class Scaled:
+    amount: int = field(compare=False)
+
+    def __post_init__(self):
+        self.amount *= 100
+
+
+@dataclass
+class Constructed:
+    amount: int
+
+    def __init__(self, amount):
+        self.amount = amount * 100
+
+
+class Prefixed(BaseModel):
+    amount: Annotated[str, pydantic.AfterValidator("#{}".format)] = Field("", validation_alias="sum")
+
+
+class Unpacked(BaseModel, ser_json_bytes="base64"):
+    """Pydantic's own JSON would come back equal."""
+
+    amount: Annotated[bytes, pydantic.BeforeValidator(lambda text: b64decode(text))]  # noqa: PLW0108 - one parameter
+
+
+@pytest.mark.parametrize(
+    "value", [Cents(1), Scaled(1), Constructed(1), Prefixed(), Prefixed(sum="1"), Unpacked(amount="dGVzdA==")], ids=repr
+)
+def test_a_result_that_its_own_code_would_change_is_refused(value):
+    replica, cls = desk_for(type(value))
+    replica.open(cls, "a").put(value)
     assert "would change its `amount`" in call_json(replica, cls, "load")["message"]
 
 
@@ -298,6 +327,27 @@ def test_a_result_is_read_back_only_if_it_is_in_doubt_and_can_be_saved(monkeypat
     replica, row = Replica(Report), {"day": "2030-01-31", "meta": {"a": [1]}}
     assert call_json(replica, Report, "add", row=row) == row
     assert call_json(replica, Report, "last") == {"when": "2030-01-31", "inside": None}
+
+
+@dataclass
+class Shift:
+    day: date
+    colour: Colour
+
+    def __post_init__(self):
+        assert self.day.year > 2000
+
+
+class Worker(BaseModel):
+    email: Annotated[str, pydantic.AfterValidator(str.lower)] = Field(alias="eMail")
+    shifts: list[Shift]
+
+
+def test_a_result_that_its_checks_keep_is_not_read_back(monkeypatch):
+    replica, cls = desk_for(Worker)
+    replica.open(cls, "a").save(worker := Worker(eMail="Ann@example.org", shifts=[Shift(DAY, Colour.RED)]))
+    monkeypatch.delattr(results, "read_back")
+    assert (sent_back(replica, cls)[1], replica.open(cls, "a").load()) == (None, worker)
 
 
 class Decoded(BaseModel):

@@ -350,8 +350,9 @@ def _member(cls: type[Enum], value: Any, path: str) -> Any:
     with suppress(KeyError, ValueError):
         if issubclass(cls, Flag) and type(value) in (int, str):
             return cls(value) if type(value) is int else reduce(or_, (cls[name] for name in value.split("|")))
-    by_value = [(as_json_value(one.value), one) for one in cls]
-    return _choose([*members.items(), *by_value], ", ".join(members), value, path)
+    if type(value) is str and value in members:
+        return members[value]
+    return _choose([(as_json_value(one.value), one) for one in cls], ", ".join(members), value, path)
 
 
 def _choose(options: list[tuple[Any, Any]], names: str, value: Any, path: str) -> Any:

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from quorate.objects.json.from_json import INEXACT
-from quorate.objects.json.round_trip import doubtful_fields, has_code, read_back
+from quorate.objects.json.round_trip import doubtful_fields, has_code, is_kept_by_checks, read_back
 from quorate.objects.json.serializers import serialize_record, serialized_fields
 from quorate.objects.values import codec
 from quorate.objects.values.display import TEXT_WRITERS, Walker, alternatives, tag_of
@@ -85,7 +85,7 @@ class ResultWriter(Walker):
         if record.cls not in self._savable or "" in serialized:
             return shown
         doubtful = [name for name in doubtful_fields(record, fields, shown) if name not in serialized]
-        if not doubtful and not has_code(record.cls):
+        if not doubtful and (not has_code(record.cls) or is_kept_by_checks(record, value)):
             return shown
         original = self._copy(value) if doubtful else None
         unmarked = _without_marks(shown) if self._has_marked else shown  # a client may replace the marked part

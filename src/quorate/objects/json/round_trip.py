@@ -9,10 +9,13 @@ import json
 import math
 import re
 from collections.abc import Callable, Mapping
+from dataclasses import is_dataclass
 from decimal import Decimal
-from functools import cache
+from functools import cache, partial
 from types import NoneType
 from typing import Any, Final
+
+import msgspec
 
 from quorate.objects.json.integers import quote_large_integers
 from quorate.objects.json.pydantic_json import json_validator, validate_json
@@ -20,13 +23,14 @@ from quorate.objects.json.query import without_none
 from quorate.objects.json.serializers import has_users_serializers
 from quorate.objects.validation.record_checks import are_equal, has_own_checks
 from quorate.objects.validation.repetition import repeating
-from quorate.objects.validation.validators import Validator
+from quorate.objects.validation.validators import Validator, nodes_of
 from quorate.objects.values.annotations import is_pydantic_class
 from quorate.objects.values.hints import ANY, VARIABLE, Collection, Either, Record, Type, with_bounds
-from quorate.objects.values.instances import EXTRA
+from quorate.objects.values.instances import EXTRA, is_written_out
 from quorate.objects.values.records import allows_extras, field_aliases
 
 _OF_JSON: Final = (str, int, float, bool, NoneType)
+_SEE_RAW_INPUT: Final = ("function-before", "function-wrap", "function-plain")
 
 
 def may_be_inexact(record: Record) -> bool:
@@ -61,6 +65,34 @@ def read_back(
     return inexact
 
 
+def is_kept_by_checks(record: Record, value: Any) -> bool:
+    """A quick test that the code of a class leaves a record as it is. If it fails, `read_back` decides.
+
+    Code that sees only converted values cannot tell whose JSON they came from, so a library's own will do."""
+    try:
+        if type(value) is not record.cls or (library := _library_for(record)) is None:
+            return False
+        encode, decode = library
+        with repeating():
+            return encode(decode(text := encode(value))) == text
+    except MemoryError:
+        raise
+    except Exception:  # noqa: BLE001 - whatever the library or a check raises
+        return False
+
+
+@cache
+def _library_for(record: Record) -> tuple[Callable[[Any], bytes], Callable[[bytes], Any]] | None:
+    """How a library encodes and decodes a record, or None if the code of its class may see the input."""
+    if (validator := _validator_of(record)) is None:
+        is_plain = not _has_own_constructor(record.cls) and is_dataclass(record.cls)
+        return (msgspec.json.encode, partial(msgspec.json.decode, type=record.hint)) if is_plain else None
+    if any(node["type"] in _SEE_RAW_INPUT or node.get("custom_init") for node in nodes_of(validator.schema)):
+        return None
+    encode = partial(validator.core.dump_json, round_trip=True, by_alias=False, warnings=False)
+    return encode, partial(validator.core.validate_json, by_alias=False, by_name=True)
+
+
 @cache
 def _validator_of(record: Record) -> Validator | None:
     return json_validator(Validator, record.hint, record.name)
@@ -75,7 +107,11 @@ def _field(record: Any, name: str) -> Any:
 def has_code(cls: type) -> bool:
     """Whether the code of a class may turn its own JSON into another value. The user's serializers answer for that."""
     has_converters = any(one.converter for one in getattr(cls, "__attrs_attrs__", ()))
-    return (has_own_checks(cls) or has_converters) and not has_users_serializers(cls)
+    return (has_own_checks(cls) or has_converters or _has_own_constructor(cls)) and not has_users_serializers(cls)
+
+
+def _has_own_constructor(cls: type[Any]) -> bool:
+    return not is_pydantic_class(cls) and is_written_out(cls.__init__)
 
 
 def doubtful_fields(record: Record, values: Mapping[str, Any], shown: dict[str, Any]) -> list[str]:
