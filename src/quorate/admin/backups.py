@@ -13,7 +13,7 @@ from quorate.admin.connecting import connect
 from quorate.admin.monitors import load_requester
 from quorate.admin.standing import in_time
 from quorate.admin.ui import UI
-from quorate.admin.versions import pin_version
+from quorate.admin.version_pin import pin_version
 from quorate.auth.keyfile import PassphraseSource
 from quorate.auth.keys import KeyPair
 from quorate.backup.classes import UNKNOWN_VERSION, has_versions, sources_of

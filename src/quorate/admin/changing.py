@@ -18,7 +18,7 @@ from quorate.admin.standing import (
     in_time,
     standing_of,
 )
-from quorate.admin.versions import pin_version
+from quorate.admin.version_pin import pin_version
 from quorate.admin.watching import LOOK_SECONDS, Options, Watcher
 from quorate.auth.keyfile import is_encrypted
 from quorate.client.aio import AsyncClient

@@ -12,7 +12,6 @@ from pathlib import Path
 from quorate.admin.certificates import certifier
 from quorate.admin.monitors import copy_monitors
 from quorate.auth.keyfile import PassphraseSource, is_encrypted
-from quorate.backup import classes
 from quorate.client.changes import has_left, named_former_replicas, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
@@ -34,6 +33,8 @@ def make_newcomers(
     directory: Path, configuration: ClusterConfiguration, wanted: int, passphrase_of: PassphraseSource
 ) -> tuple[Member, ...]:
     """Create *wanted* new replica folders in *directory*. Raises ConfigurationError if the cluster is not local."""
+    from quorate.backup import classes  # only now: it takes a tenth of a second to import
+
     host = _shared_host(configuration)
     beside = [directory / configuration.name_of(at) for at in range(configuration.replica_count)]
     if host is None or is_elsewhere(host) or not any((folder / REPLICA_FILE).exists() for folder in beside):

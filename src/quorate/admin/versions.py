@@ -298,18 +298,6 @@ async def put_into_force(client: AsyncClient, version: str) -> None:
         raise RequestFailed(f"nothing was changed: {error}") from None
 
 
-async def pin_version(client: AsyncClient) -> None:
-    """Record the active version in the replicated state, as the first ordered call does.
-
-    Until then each replica runs the classes that it first started with, so a joining replica might run newer ones.
-    """
-    if has_versions(client.configuration.service):
-        client.format_check.waive()  # an upgrade may need a backup or a replacement first
-        operation, _ = written((call_of_service(client, VERSION, ()),))
-        with suppress(PermissionDenied):  # the upgrade itself reports the reason
-            await client.invoke(operation)
-
-
 async def _ask(client: AsyncClient, name: str, *arguments: Any) -> Any:
     call = call_of_service(client, name, arguments)
     return results_of((call,), await client.ask_later(*written((call,))))[0]

@@ -43,7 +43,7 @@ from quorate.objects.engine.service import ObjectsService
 from quorate.objects.schema.migrations import CATALOGUE, read_catalogue
 from quorate.objects.wire.calls import Call, Raised, decode_answer, encode_plain
 from quorate.services.loading import checks_lost_in_format_7, source_of
-from quorate.services.loading import has_versions as has_versions
+from quorate.services.registry import has_versions as has_versions
 from quorate.services.upgrades import versions_named_in
 
 UNKNOWN_VERSION: Final = "unknown"

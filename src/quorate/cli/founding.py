@@ -58,8 +58,8 @@ from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
 from quorate.runtime.disk.replay_conditions import refuse_other_classes
 from quorate.runtime.lifetime import has_started, hold_folder
-from quorate.services.loading import has_versions, refuse_unenforceable, service_named, try_version
-from quorate.services.registry import DEFAULT_SERVICE
+from quorate.services.loading import refuse_unenforceable, service_named, try_version
+from quorate.services.registry import DEFAULT_SERVICE, has_versions
 
 _path = click.Path(path_type=Path)
 

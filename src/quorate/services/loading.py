@@ -27,7 +27,7 @@ from quorate.objects.declaration.classes import ClassInfo, class_infos_in
 from quorate.objects.engine.declarations import lost_checks, unenforceable
 from quorate.objects.engine.service import ObjectsService, service_of
 from quorate.objects.schema.migrations import Catalogue, updated
-from quorate.services.registry import BUILT_IN, SHORT_NAMES, describe
+from quorate.services.registry import BUILT_IN, SHORT_NAMES, describe, has_versions
 from quorate.services.store import StoreService
 from quorate.services.table import TableService
 
@@ -193,11 +193,6 @@ def service_named(word: str) -> str:
         return word
     search_current_folder()
     return word if source_of(word) else SHORT_NAMES[word]
-
-
-def has_versions(service: str) -> bool:
-    """Whether a service is a module of the user's with replicated classes."""
-    return service not in BUILT_IN and ":" not in service
 
 
 def source_of(name: str) -> Path | None:

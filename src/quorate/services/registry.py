@@ -136,6 +136,11 @@ def has_classes(name: str) -> bool:
     return ":" not in describe(name).service
 
 
+def has_versions(service: str) -> bool:
+    """Whether a service is a module of the user's with replicated classes."""
+    return service not in BUILT_IN and ":" not in service
+
+
 def descriptions() -> dict[str, Description]:
     """All built-in services, by their names."""
     return {name: describe(name) for name in BUILT_IN}
