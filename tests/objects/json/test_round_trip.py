@@ -1,6 +1,7 @@
 """What is read as JSON and sent back is equal, or is refused. Other values come back as they went in, too."""
 
 import json
+import math
 import re
 from base64 import b64decode
 from dataclasses import dataclass, field
@@ -222,13 +223,79 @@ class Unpacked(BaseModel, ser_json_bytes="base64"):
     amount: Annotated[bytes, pydantic.BeforeValidator(lambda text: b64decode(text))]  # noqa: PLW0108 - one parameter
 
 
+@dataclass
+class Booked:
+    amount: int
+    is_booked: bool = field(init=False, default=False)
+
+    def __post_init__(self):
+        if not self.is_booked:
+            self.amount, self.is_booked = self.amount * 100, True
+
+
+@dataclass
+class Assigned:
+    amount: int
+
+    def __setattr__(self, name, value):
+        super().__setattr__(name, value * 100)
+
+
+class Created(NamedTuple("Base", [("amount", int)])):
+    def __new__(cls, amount):
+        return super().__new__(cls, amount * 100)
+
+
+@dataclass
+class Appended:
+    amount: list[int]
+
+    def __post_init__(self):
+        self.amount.append(1)
+
+
+class Unlimited(BaseModel):
+    """Pydantic writes both None and infinity as `null`."""
+
+    amount: Annotated[float | None, pydantic.AfterValidator(lambda one: one or math.inf)] = None
+
+
+class Stamp(BaseModel):
+    day: Annotated[date, pydantic.PlainSerializer(date.isoformat)] = date(2030, 1, 31)
+
+
+class Stamped(Prefixed, Stamp):
+    inner: Stamp = Stamp()
+
+
 @pytest.mark.parametrize(
-    "value", [Cents(1), Scaled(1), Constructed(1), Prefixed(), Prefixed(sum="1"), Unpacked(amount="dGVzdA==")], ids=repr
+    "value",
+    [
+        *(cls(1) for cls in (Cents, Scaled, Constructed, Booked, Assigned, Created)),
+        *(Appended([]), Prefixed(), Prefixed(sum="1"), Unpacked(amount="dGVzdA=="), Unlimited(), Stamped(sum="1")),
+    ],
+    ids=repr,
 )
 def test_a_result_that_its_own_code_would_change_is_refused(value):
     replica, cls = desk_for(type(value))
     replica.open(cls, "a").put(value)
     assert "would change its `amount`" in call_json(replica, cls, "load")["message"]
+    assert repr(replica.open(cls, "a").load()) == repr(value)
+
+
+class Salted(BaseModel):
+    word: Annotated[str, pydantic.AfterValidator("#{}".format), pydantic.PlainSerializer(lambda word: word)]
+
+
+class Account(BaseModel):
+    name: Annotated[str, pydantic.AfterValidator(str.lower)]
+    logins: list[Salted]
+
+
+def test_a_serializer_answers_for_its_own_field_wherever_that_is():
+    replica, cls = desk_for(Account)
+    replica.open(cls, "a").put(Account(name="Ann", logins=[Salted(word="a")]))
+    assert call_json(replica, cls, "load") == {"name": "ann", "logins": [{"word": "#a"}]}
 
 
 DAY = date(2030, 1, 31)

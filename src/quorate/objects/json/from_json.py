@@ -219,7 +219,7 @@ class Reader:
         for name in (name for name in required_fields(record) if name not in fields):
             raise TypeMismatch(f"Missing required field of {record.name}", f"{path}.{name}")
         try:
-            return _construct(record, fields)
+            return construct(record, fields)
         except Exception as error:
             error.add_note(f"{record.name} refused the value at `{path}`")
             if is_plain:
@@ -282,7 +282,8 @@ def constructor_parameters(record: Record) -> dict[str, str]:
     return {name: name for name in record.fields}
 
 
-def _construct(record: Record, fields: dict[str, Any]) -> Any:
+def construct(record: Record, fields: dict[str, Any]) -> Any:
+    """Make a record from the converted values of its fields, with the code of its class."""
     cls, parameters, layout = record.cls, constructor_parameters(record), layout_of(record.cls)
     # A pydantic class's constructor and validators expect its aliases, and would ignore the fields' names.
     uses_aliases = (is_model(cls) or is_pydantic_dataclass(cls)) and has_feature(features.PLAIN_JSON)

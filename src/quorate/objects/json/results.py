@@ -24,6 +24,7 @@ from quorate.objects.values.texts import has_text_form
 
 _AS_THEY_ARE: Final = frozenset({str, bool, NoneType})
 _NEVER_FAIL: Final = _AS_THEY_ARE | {int, Decimal, UUID, date}
+_IMMUTABLE: Final = _AS_THEY_ARE | {int, float, *TEXT_WRITERS}
 _NEEDS_COPY: Final = object()
 _DEPTH_MAX: Final = 20
 """Deeper parts are copied, so that the codec finds a value that contains itself."""
@@ -85,18 +86,26 @@ class ResultWriter(Walker):
         if record.cls not in self._savable or "" in serialized:
             return shown
         doubtful = [name for name in doubtful_fields(record, fields, shown) if name not in serialized]
-        if not doubtful and (not has_code(record.cls) or is_kept_by_checks(record, value)):
+        if not doubtful and not has_code(record.cls):
+            return shown
+        unmarked = _without_marks(shown) if self._has_marked else shown  # a client may replace the marked part
+        if not doubtful and is_kept_by_checks(record, unmarked, value, self._copy, _unchecked_json):
             return shown
         original = self._copy(value) if doubtful else None
-        unmarked = _without_marks(shown) if self._has_marked else shown  # a client may replace the marked part
-        if not (inexact := ", ".join(read_back(record, unmarked, doubtful, original, ResultWriter(()).convert))):
+        if not (inexact := ", ".join(read_back(record, unmarked, doubtful, original, _unchecked_json))):
             return shown
         self._has_marked = True
         return shown | {INEXACT: {INEXACT: inexact} if issubclass(record.cls, tuple) else inexact}
 
-    def _copy(self, record: Any) -> Any:
-        """A copy of a record with its classes, for the user's code."""
-        return codec.read(self._write(record, self._scope), Scope(self._scope.classes.values()))
+    def _copy(self, value: Any) -> Any:
+        """A copy of a value with its classes, for the user's code."""
+        if type(value) in _IMMUTABLE:
+            return value
+        return codec.read(self._write(value, self._scope), Scope(self._scope.classes.values()))
+
+
+def _unchecked_json(value: Any, declared: Type) -> Any:
+    return ResultWriter(()).convert(value, declared)
 
 
 def _without_marks(shown: Any) -> Any:

@@ -9,24 +9,22 @@ import json
 import math
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import is_dataclass
 from decimal import Decimal
-from functools import cache, partial
+from functools import cache
 from types import NoneType
 from typing import Any, Final
 
-import msgspec
-
+from quorate.objects.json.from_json import construct
 from quorate.objects.json.integers import quote_large_integers
 from quorate.objects.json.pydantic_json import json_validator, validate_json
 from quorate.objects.json.query import without_none
-from quorate.objects.json.serializers import has_users_serializers
+from quorate.objects.json.serializers import written_by_user
 from quorate.objects.validation.record_checks import are_equal, has_own_checks
 from quorate.objects.validation.repetition import repeating
 from quorate.objects.validation.validators import Validator, nodes_of
 from quorate.objects.values.annotations import is_pydantic_class
 from quorate.objects.values.hints import ANY, VARIABLE, Collection, Either, Record, Type, with_bounds
-from quorate.objects.values.instances import EXTRA, is_written_out
+from quorate.objects.values.instances import EXTRA, is_written_out, layout_of
 from quorate.objects.values.records import allows_extras, field_aliases
 
 _OF_JSON: Final = (str, int, float, bool, NoneType)
@@ -57,7 +55,8 @@ def read_back(
         raise
     except Exception:  # noqa: BLE001 - then it is refused when it is sent back
         return []
-    for name in (name for name, one in shown.items() if again.get(name) != one and name not in inexact):
+    excused = written_by_user(record.cls).union(inexact)  # a serializer answers for its field
+    for name in (name for name, one in shown.items() if again.get(name) != one and name not in excused):
         raise TypeError(
             f"the checks of a {record.name} would change its `{name}` if this JSON were sent back: give that field a "
             "serializer, let them accept what they have made, or return another class"
@@ -65,32 +64,35 @@ def read_back(
     return inexact
 
 
-def is_kept_by_checks(record: Record, value: Any) -> bool:
+def is_kept_by_checks(
+    record: Record, shown: dict[str, Any], value: Any, copy: Callable[[Any], Any], to_json: Callable[[Any, Type], Any]
+) -> bool:
     """A quick test that the code of a class leaves a record as it is. If it fails, `read_back` decides.
 
-    Code that sees only converted values cannot tell whose JSON they came from, so a library's own will do."""
+    Code that sees only converted values cannot tell where they came from, so the gateway's reader is not needed."""
+    if type(value) is not record.cls or _depends_on_spelling(record):
+        return False
     try:
-        if type(value) is not record.cls or (library := _library_for(record)) is None:
-            return False
-        encode, decode = library
         with repeating():
-            return encode(decode(text := encode(value))) == text
+            if (validator := _validator_of(record)) is None:
+                made = construct(record, {name: copy(_field(value, name)) for name in shown})
+            else:
+                text = validator.core.dump_json(value, round_trip=True, by_alias=False, warnings=False)
+                made = validator.core.validate_json(text, by_alias=False, by_name=True)
+            return bool(to_json(made, record) == shown)
     except MemoryError:
         raise
-    except Exception:  # noqa: BLE001 - whatever the library or a check raises
+    except Exception:  # noqa: BLE001 - whatever pydantic or a check raises
         return False
 
 
 @cache
-def _library_for(record: Record) -> tuple[Callable[[Any], bytes], Callable[[bytes], Any]] | None:
-    """How a library encodes and decodes a record, or None if the code of its class may see the input."""
-    if (validator := _validator_of(record)) is None:
-        is_plain = not _has_own_constructor(record.cls) and is_dataclass(record.cls)
-        return (msgspec.json.encode, partial(msgspec.json.decode, type=record.hint)) if is_plain else None
-    if any(node["type"] in _SEE_RAW_INPUT or node.get("custom_init") for node in nodes_of(validator.schema)):
-        return None
-    encode = partial(validator.core.dump_json, round_trip=True, by_alias=False, warnings=False)
-    return encode, partial(validator.core.validate_json, by_alias=False, by_name=True)
+def _depends_on_spelling(record: Record) -> bool:
+    """Whether the user's code writes a part of a record's JSON, or sees one before it is converted."""
+    validator = _validator_of(record)
+    nodes = () if validator is None or validator.problem else nodes_of(validator.schema)
+    sees_input = any(node["type"] in _SEE_RAW_INPUT or node.get("custom_init") for node in nodes)
+    return sees_input or bool(written_by_user(record.cls))
 
 
 @cache
@@ -105,13 +107,11 @@ def _field(record: Any, name: str) -> Any:
 
 @cache
 def has_code(cls: type) -> bool:
-    """Whether the code of a class may turn its own JSON into another value. The user's serializers answer for that."""
+    """Whether the code of a class may turn its own JSON into another value."""
     has_converters = any(one.converter for one in getattr(cls, "__attrs_attrs__", ()))
-    return (has_own_checks(cls) or has_converters or _has_own_constructor(cls)) and not has_users_serializers(cls)
-
-
-def _has_own_constructor(cls: type[Any]) -> bool:
-    return not is_pydantic_class(cls) and is_written_out(cls.__init__)
+    hooks = () if is_pydantic_class(cls) else (getattr(cls, name) for name in ("__new__", "__init__", "__setattr__"))
+    has_descriptors = (layout := layout_of(cls)) is not None and bool(layout.descriptors)
+    return has_own_checks(cls) or has_converters or has_descriptors or any(map(is_written_out, hooks))
 
 
 def doubtful_fields(record: Record, values: Mapping[str, Any], shown: dict[str, Any]) -> list[str]:
