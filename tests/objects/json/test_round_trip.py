@@ -268,11 +268,16 @@ class Stamped(Prefixed, Stamp):
     inner: Stamp = Stamp()
 
 
+class Doubled(BaseModel):
+    amount: Annotated[list[Stamp], pydantic.AfterValidator(lambda stamps: stamps * 2)]
+
+
 @pytest.mark.parametrize(
     "value",
     [
         *(cls(1) for cls in (Cents, Scaled, Constructed, Booked, Assigned, Created)),
-        *(Appended([]), Prefixed(), Prefixed(sum="1"), Unpacked(amount="dGVzdA=="), Unlimited(), Stamped(sum="1")),
+        *(Appended([]), Prefixed(), Prefixed(sum="1"), Unpacked(amount="dGVzdA=="), Unlimited()),
+        *(Stamped(sum="1"), Doubled(amount=[Stamp()])),
     ],
     ids=repr,
 )
@@ -292,10 +297,58 @@ class Account(BaseModel):
     logins: list[Salted]
 
 
-def test_a_serializer_answers_for_its_own_field_wherever_that_is():
-    replica, cls = desk_for(Account)
-    replica.open(cls, "a").put(Account(name="Ann", logins=[Salted(word="a")]))
-    assert call_json(replica, cls, "load") == {"name": "ann", "logins": [{"word": "#a"}]}
+class Card(BaseModel):
+    number: Annotated[str, pydantic.PlainSerializer(lambda number: f"****{number[-4:]}")]
+
+
+class Sparse(Prefixed):
+    @pydantic.model_serializer(mode="wrap")
+    def _without_none(self, handler):
+        return {name: one for name, one in handler(self).items() if one is not None}
+
+
+@pytest.mark.parametrize(
+    ("value", "shown"),
+    [
+        (Card(number="12345678"), {"number": "****5678", "$inexact": "number"}),
+        (Sparse(sum="1"), {"amount": "#1", "$inexact": "amount"}),
+        (
+            Account(name="Ann", logins=[Salted(word="a")]),
+            {"name": "ann", "logins": [{"word": "#a", "$inexact": "word"}]},
+        ),
+    ],
+    ids=["mask", "model_serializer", "nested"],
+)
+def test_a_field_that_its_serializer_does_not_keep_can_be_loaded_but_not_saved(value, shown):
+    replica, cls = desk_for(type(value))
+    replica.open(cls, "a").put(value)
+    read, refusal = sent_back(replica, cls)
+    assert (read, replica.open(cls, "a").load()) == (shown, value)
+    assert "would come back as other values" in refusal["message"]
+    schemas = call_json(replica, cls, "*schemas")["components"]
+    assert any("$inexact" in schema.get("properties", ()) for schema in schemas.values())
+
+
+class Rounded(Whole):
+    @pydantic.model_serializer
+    def _write(self):
+        return str(round(self.x, -1))
+
+
+def test_a_result_that_would_change_and_has_no_place_for_the_mark_is_refused():
+    replica, cls = desk_for(Rounded)
+    replica.open(cls, "a").put(Rounded(x=12))
+    assert "does not keep its `x`" in call_json(replica, cls, "load")["message"]
+
+
+class Price(Stamp):
+    amount: Annotated[Decimal, pydantic.AfterValidator(lambda one: round(one, 2))] = Decimal(0)
+
+
+def test_an_equal_value_may_come_back_in_another_spelling():
+    replica, cls = desk_for(Price)
+    replica.open(cls, "a").put(Price())
+    assert sent_back(replica, cls) == ({"day": "2030-01-31", "amount": "0"}, None)
 
 
 DAY = date(2030, 1, 31)

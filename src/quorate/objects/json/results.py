@@ -43,7 +43,7 @@ class ResultWriter(Walker):
         super().__init__(may_abridge=False, classes=self._scope.classes)
         self._savable, self._write = savable, write
         self._depth = 0
-        self._is_in_copy = self._has_marked = self.has_copied = False
+        self._is_in_copy = self.has_copied = False
 
     def convert(self, value: Any, declared: Type) -> Any:
         """Return the JSON of a value, or of one of its parts."""
@@ -81,20 +81,21 @@ class ResultWriter(Walker):
         return self._expand(value, alternatives(declared))
 
     def _finish(self, value: Any, fields: Mapping[str, Any], record: Record, shown: dict[str, Any]) -> Any:
-        if serialized := serialized_fields(record.cls):
+        is_savable = record.cls in self._savable
+        doubtful = doubtful_fields(record, fields, shown) if is_savable else []
+        if serialized_fields(record.cls):
             shown = serialize_record(self._copy(value), record.cls, shown)
-        if record.cls not in self._savable or "" in serialized:
+        if not doubtful and not (is_savable and has_code(record.cls)):
             return shown
-        doubtful = [name for name in doubtful_fields(record, fields, shown) if name not in serialized]
-        if not doubtful and not has_code(record.cls):
+        if not doubtful and is_kept_by_checks(record, shown, value, self._copy, _unchecked_json):
             return shown
-        unmarked = _without_marks(shown) if self._has_marked else shown  # a client may replace the marked part
-        if not doubtful and is_kept_by_checks(record, unmarked, value, self._copy, _unchecked_json):
+        if not (inexact := ", ".join(read_back(record, shown, doubtful, self._copy(value), _unchecked_json))):
             return shown
-        original = self._copy(value) if doubtful else None
-        if not (inexact := ", ".join(read_back(record, unmarked, doubtful, original, _unchecked_json))):
-            return shown
-        self._has_marked = True
+        if type(shown) is not dict:
+            raise TypeError(
+                f"the serializer of a {record.name} does not keep its `{inexact}` if this JSON is sent back: let it "
+                "write an object, or return another class"
+            )
         return shown | {INEXACT: {INEXACT: inexact} if issubclass(record.cls, tuple) else inexact}
 
     def _copy(self, value: Any) -> Any:
@@ -106,14 +107,6 @@ class ResultWriter(Walker):
 
 def _unchecked_json(value: Any, declared: Type) -> Any:
     return ResultWriter(()).convert(value, declared)
-
-
-def _without_marks(shown: Any) -> Any:
-    if type(shown) is dict:
-        return {name: _without_marks(one) for name, one in shown.items() if name != INEXACT}
-    if type(shown) is list:  # a named tuple has its mark as a last item
-        return [_without_marks(one) for one in shown if type(one) is not dict or list(one) != [INEXACT]]
-    return shown
 
 
 class _PlainRecord(NamedTuple):

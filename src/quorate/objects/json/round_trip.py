@@ -8,17 +8,17 @@ from __future__ import annotations
 import json
 import math
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from decimal import Decimal
 from functools import cache
 from types import NoneType
 from typing import Any, Final
 
-from quorate.objects.json.from_json import construct
+from quorate.objects.json.from_json import INEXACT, construct
 from quorate.objects.json.integers import quote_large_integers
 from quorate.objects.json.pydantic_json import json_validator, validate_json
 from quorate.objects.json.query import without_none
-from quorate.objects.json.serializers import written_by_user
+from quorate.objects.json.serializers import has_users_serializers, serialized_fields
 from quorate.objects.validation.record_checks import are_equal, has_own_checks
 from quorate.objects.validation.repetition import repeating
 from quorate.objects.validation.validators import Validator, nodes_of
@@ -33,35 +33,50 @@ _SEE_RAW_INPUT: Final = ("function-before", "function-wrap", "function-plain")
 
 def may_be_inexact(record: Record) -> bool:
     """Whether the JSON of some record of this type may have the member `INEXACT`."""
-    return not _kinds_of_fields(record)[0].issuperset(record.fields) or allows_extras(record.cls)
+    is_evident = _kinds_of_fields(record)[0].issuperset(record.fields)
+    return not is_evident or allows_extras(record.cls) or bool(serialized_fields(record.cls))
 
 
 def read_back(
-    record: Record, shown: dict[str, Any], doubtful: list[str], original: Any, to_json: Callable[[Any, Type], Any]
+    record: Record, shown: Any, doubtful: list[str], original: Any, to_json: Callable[[Any, Type], Any]
 ) -> list[str]:
     """Return those *doubtful* fields that come back different through the HTTP gateway. Raises TypeError if the code
-    of the class would change even the JSON."""
+    of the class would change another field, both its value and its JSON."""
+    unmarked = _without_marks(shown)  # a client may replace the marked part
     try:
         with repeating():
-            own = list(shown.values()) if issubclass(record.cls, tuple) else shown
+            own = list(unmarked.values()) if issubclass(record.cls, tuple) else unmarked
             sent = json.loads(json.dumps(quote_large_integers(own)), parse_float=Decimal)
             made = validate_json(Validator, _validator_of(record), record, sent, record.name)
-            inexact = [name for name in doubtful if not are_equal(_field(made, name), _field(original, name))]
-            if not has_code(record.cls):
+            inexact = _differing(made, original, doubtful)
+            if not has_code(record.cls) or "" in serialized_fields(record.cls):
                 return inexact
             again = to_json(made, record)
             again = dict(zip(shown, again, strict=True)) if type(again) is list else again
+            others = (name for name in shown if name not in doubtful and shown[name] == unmarked[name])
+            changed = _differing(made, original, (name for name in others if again.get(name) != shown[name]))
     except MemoryError:
         raise
     except Exception:  # noqa: BLE001 - then it is refused when it is sent back
         return []
-    excused = written_by_user(record.cls).union(inexact)  # a serializer answers for its field
-    for name in (name for name, one in shown.items() if again.get(name) != one and name not in excused):
+    if changed:
         raise TypeError(
-            f"the checks of a {record.name} would change its `{name}` if this JSON were sent back: give that field a "
-            "serializer, let them accept what they have made, or return another class"
+            f"the checks of a {record.name} would change its `{changed[0]}` if this JSON were sent back: give that "
+            "field a serializer, let them accept what they have made, or return another class"
         )
     return inexact
+
+
+def _differing(made: Any, original: Any, names: Iterable[str]) -> list[str]:
+    return [name for name in names if not are_equal(_field(made, name), _field(original, name))]
+
+
+def _without_marks(shown: Any) -> Any:
+    if type(shown) is dict:
+        return {name: _without_marks(one) for name, one in shown.items() if name != INEXACT}
+    if type(shown) is list:  # a named tuple has its mark as a last item
+        return [_without_marks(one) for one in shown if type(one) is not dict or list(one) != [INEXACT]]
+    return shown
 
 
 def is_kept_by_checks(
@@ -92,7 +107,7 @@ def _depends_on_spelling(record: Record) -> bool:
     validator = _validator_of(record)
     nodes = () if validator is None or validator.problem else nodes_of(validator.schema)
     sees_input = any(node["type"] in _SEE_RAW_INPUT or node.get("custom_init") for node in nodes)
-    return sees_input or bool(written_by_user(record.cls))
+    return sees_input or has_users_serializers(record.cls)
 
 
 @cache
@@ -115,12 +130,15 @@ def has_code(cls: type) -> bool:
 
 
 def doubtful_fields(record: Record, values: Mapping[str, Any], shown: dict[str, Any]) -> list[str]:
-    """The fields whose annotation does not tell what their JSON stands for."""
-    evident, untyped = _kinds_of_fields(record)
-    if evident.issuperset(shown):
+    """The fields that have a serializer, or whose annotation does not tell what their JSON stands for."""
+    (evident, untyped), serialized = _kinds_of_fields(record), serialized_fields(record.cls)
+    if evident.issuperset(shown) and not serialized:
         return []
-    names = (name for name in shown if name not in evident)
-    return [name for name in names if (name in record.fields and name not in untyped) or not _is_json(values.get(name))]
+
+    def is_ambiguous(name: str) -> bool:
+        return (name in record.fields and name not in untyped) or not _is_json(values.get(name))
+
+    return [name for name in shown if {name, ""} & serialized or (name not in evident and is_ambiguous(name))]
 
 
 @cache

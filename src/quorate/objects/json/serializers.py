@@ -132,15 +132,7 @@ def _without(shown: dict[str, Any], name: str) -> dict[str, Any]:
     return {other: one for other, one in shown.items() if other != name}
 
 
-@cache
-def written_by_user(cls: type) -> frozenset[str]:
-    """The fields of a record of whose JSON the user's code writes any part."""
-    decorated = _decorated(cls)
-    return frozenset(
-        name for name, hint in field_hints(cls).items() if {name, "*"} & decorated or _has_users_serializers(hint)
-    )
-
-
-def _has_users_serializers(hint: Any) -> bool:
-    inside = hints_within(hint, is_deep=True)
+def has_users_serializers(cls: type) -> bool:
+    """Whether the user's code writes any part of a record's JSON."""
+    inside = hints_within(cls, is_deep=True)
     return any(set(serializers_in(one)) - {*AS_TEXT} or (isinstance(one, type) and _decorated(one)) for one in inside)
