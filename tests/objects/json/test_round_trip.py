@@ -107,12 +107,17 @@ class Members(TypedDict):
     text: Base64Str
 
 
+@dataclass
+class Holder:
+    members: Members
+
+
 Root = pydantic.RootModel[Base64Bytes]
 NOTE = Note(body="UGF5IHRoZSAxMDAgRVVS")
 MIXED = Mixed(number="0xff", inner='{"theCount": 5}', notes=[NOTE, Aliased()], names=set("abcdef"))
 CASES = [
     *((type(one), one) for one in (NOTE, MIXED, Configured(data=BINARY), Whole(x=1), Root("aGk="))),
-    *((type(one), one) for one in (Plain("test"), Pair("test"))),
+    *((type(one), one) for one in (Plain("test"), Pair("test"), Holder({"text": "test"}))),
     *((Members, {"text": "test"}), (Base64Str, "test"), (list[Base64Bytes], [BINARY]), (Note | None, NOTE)),
 ]
 
@@ -190,6 +195,16 @@ def test_a_member_of_an_enum_keeps_its_text_where_text_is_declared(hint, shown):
             return [Status.OPEN]
 
     assert call_json(Replica(Door), Door, "load") == [shown]
+
+
+class Ticket(BaseModel, use_enum_values=True):
+    status: Status = Status.OPEN
+
+
+def test_the_default_of_a_model_that_uses_the_values_of_enums_can_be_sent_back():
+    replica, cls = desk_for(Ticket)
+    replica.open(cls, "a").put(Ticket())
+    assert (sent_back(replica, cls)[1], replica.open(cls, "a").load()) == (None, Ticket())
 
 
 @attrs.define
@@ -297,8 +312,22 @@ class Account(BaseModel):
     logins: list[Salted]
 
 
+Masked = Annotated[str, pydantic.PlainSerializer(lambda number: f"****{number[-4:]}")]
+
+
 class Card(BaseModel):
-    number: Annotated[str, pydantic.PlainSerializer(lambda number: f"****{number[-4:]}")]
+    number: Masked
+
+
+class CardMembers(TypedDict):
+    number: Masked
+
+
+class MeasuredCard(Card):
+    length: int = 0
+
+    def model_post_init(self, _):
+        self.length = len(self.number)
 
 
 class Sparse(Prefixed):
@@ -311,16 +340,18 @@ class Sparse(Prefixed):
     ("value", "shown"),
     [
         (Card(number="12345678"), {"number": "****5678", "$inexact": "number"}),
+        ({"number": "12345678"}, {"number": "****5678", "$inexact": "number"}),
+        (MeasuredCard(number="12345"), {"number": "****2345", "length": 5, "$inexact": "number, length"}),
         (Sparse(sum="1"), {"amount": "#1", "$inexact": "amount"}),
         (
             Account(name="Ann", logins=[Salted(word="a")]),
             {"name": "ann", "logins": [{"word": "#a", "$inexact": "word"}]},
         ),
     ],
-    ids=["mask", "model_serializer", "nested"],
+    ids=["mask", "TypedDict", "derived", "model_serializer", "nested"],
 )
 def test_a_field_that_its_serializer_does_not_keep_can_be_loaded_but_not_saved(value, shown):
-    replica, cls = desk_for(type(value))
+    replica, cls = desk_for(CardMembers if type(value) is dict else type(value))
     replica.open(cls, "a").put(value)
     read, refusal = sent_back(replica, cls)
     assert (read, replica.open(cls, "a").load()) == (shown, value)

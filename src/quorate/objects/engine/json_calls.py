@@ -23,7 +23,7 @@ from quorate.objects.json.from_json import PLACE, from_json
 from quorate.objects.json.pydantic_json import validate_json
 from quorate.objects.json.query import query_value, when_omitted
 from quorate.objects.json.results import ResultWriter
-from quorate.objects.json.serializers import serialize, serializers_in
+from quorate.objects.json.serializers import has_bare_serializer, serialize
 from quorate.objects.rows import encode
 from quorate.objects.validation.validators import Validator
 from quorate.objects.values import codec
@@ -62,7 +62,8 @@ class JsonMethod(Method):
         vars(self).update(vars(method))
         self._hides_excluded, self._without_lost_fields = registry.hides_excluded, registry.without_lost_fields
         self._registry, hint = registry, self.hints.get("return", Any)
-        self._serializer = Validator(hint, self.title) if registry.has_plain_records and serializers_in(hint) else None
+        is_serialized = registry.has_plain_records and has_bare_serializer(hint)
+        self._serializer = Validator(hint, self.title) if is_serialized else None
         if registry.has_plain_records:
             vars(self)["types"] = self.bounded_types
 

@@ -237,8 +237,8 @@ def _loss_by(declared: Type, value: Any, path: str) -> str:
     marked = value[-1] if type(declared) is Record and type(value) is list and value else value  # a named tuple
     if type(marked) is dict and INEXACT in marked:
         return (
-            f"the fields that `{path}.{INEXACT}` names would come back as other values, such as text for a date: "
-            "annotate each with its one type, or remove that member to accept the change"
+            f"the fields that `{path}.{INEXACT}` names would come back as other values, such as text for a date "
+            "or a masked number: annotate each with its one type, or send what to store and remove that member"
         )
     return ""
 

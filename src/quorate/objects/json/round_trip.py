@@ -18,13 +18,13 @@ from quorate.objects.json.from_json import INEXACT, construct
 from quorate.objects.json.integers import quote_large_integers
 from quorate.objects.json.pydantic_json import json_validator, validate_json
 from quorate.objects.json.query import without_none
-from quorate.objects.json.serializers import has_users_serializers, serialized_fields
+from quorate.objects.json.serializers import field_of, has_users_serializers, serialized_fields
 from quorate.objects.validation.record_checks import are_equal, has_own_checks
 from quorate.objects.validation.repetition import repeating
 from quorate.objects.validation.validators import Validator, nodes_of
 from quorate.objects.values.annotations import is_pydantic_class
 from quorate.objects.values.hints import ANY, VARIABLE, Collection, Either, Record, Type, with_bounds
-from quorate.objects.values.instances import EXTRA, is_written_out, layout_of
+from quorate.objects.values.instances import is_written_out, layout_of
 from quorate.objects.values.records import allows_extras, field_aliases
 
 _OF_JSON: Final = (str, int, float, bool, NoneType)
@@ -59,16 +59,16 @@ def read_back(
         raise
     except Exception:  # noqa: BLE001 - then it is refused when it is sent back
         return []
-    if changed:
+    if changed and not inexact:  # else it may only follow from those
         raise TypeError(
             f"the checks of a {record.name} would change its `{changed[0]}` if this JSON were sent back: give that "
             "field a serializer, let them accept what they have made, or return another class"
         )
-    return inexact
+    return inexact + changed
 
 
 def _differing(made: Any, original: Any, names: Iterable[str]) -> list[str]:
-    return [name for name in names if not are_equal(_field(made, name), _field(original, name))]
+    return [name for name in names if not are_equal(field_of(made, name), field_of(original, name))]
 
 
 def _without_marks(shown: Any) -> Any:
@@ -90,7 +90,7 @@ def is_kept_by_checks(
     try:
         with repeating():
             if (validator := _validator_of(record)) is None:
-                made = construct(record, {name: copy(_field(value, name)) for name in shown})
+                made = construct(record, {name: copy(field_of(value, name)) for name in shown})
             else:
                 text = validator.core.dump_json(value, round_trip=True, by_alias=False, warnings=False)
                 made = validator.core.validate_json(text, by_alias=False, by_name=True)
@@ -113,11 +113,6 @@ def _depends_on_spelling(record: Record) -> bool:
 @cache
 def _validator_of(record: Record) -> Validator | None:
     return json_validator(Validator, record.hint, record.name)
-
-
-def _field(record: Any, name: str) -> Any:
-    members = record if isinstance(record, dict) else getattr(record, EXTRA, None) or {}
-    return members[name] if name in members else getattr(record, name, None)
 
 
 @cache

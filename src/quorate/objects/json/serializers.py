@@ -20,6 +20,7 @@ from quorate.objects.values.annotations import (
     notes_of,
 )
 from quorate.objects.values.display import as_json_value, set_order
+from quorate.objects.values.instances import EXTRA
 from quorate.objects.values.records import config_of, is_root_model, namespace_of
 
 AS_TEXT: Final = ("EncodedBytes", "EncodedStr", "Json")
@@ -32,10 +33,15 @@ def serializers_in(hint: Any) -> list[str]:
     return _serializers_among(checks_in(hint))
 
 
+def has_bare_serializer(hint: Any) -> bool:
+    """Whether an annotation has a serializer that belongs to no field, not even of a `TypedDict`."""
+    return any(map(serializers_of, hints_within(hint, skips_typed_dicts=True)))
+
+
 def serializers_of(hint: Any) -> set[str]:
     """The same without those of its parts, such as the items of a list."""
     bare = get_args(hint)[0] if get_origin(hint) is Annotated else hint
-    return set(_serializers_among([*notes_of(hint), *[bare] * is_pydantic_type(bare)]))
+    return set(_serializers_among([*notes_of(hint), *[get_origin(bare) or bare] * is_pydantic_type(bare)]))
 
 
 def _serializers_among(checks: Iterable[Any]) -> list[str]:
@@ -124,8 +130,14 @@ def serialize_record(record: Any, cls: type, shown: dict[str, Any]) -> Any:
             dumped = serialize(_of_class(cls), record, hint, include={name})
             shown = shown | {name: next(iter(dumped.values()))} if dumped else _without(shown, name)  # by `exclude_if`
         else:
-            shown[name] = serialize(_of_field(cls, name), getattr(record, name), hint)
+            shown[name] = serialize(_of_field(cls, name), field_of(record, name), hint)
     return shown
+
+
+def field_of(record: Any, name: str) -> Any:
+    """Return a field of a record or a `TypedDict`, or None if it has none of that name."""
+    members = record if isinstance(record, dict) else getattr(record, EXTRA, None) or {}
+    return members[name] if name in members else getattr(record, name, None)
 
 
 def _without(shown: dict[str, Any], name: str) -> dict[str, Any]:

@@ -64,7 +64,7 @@ field_hints: Final[Callable[[type], dict[str, Any]]] = cache(_field_hints)
 """The whole annotation of each field of a record or a `TypedDict`. Other classes have none."""
 
 
-def hints_within(hint: Any, *, is_deep: bool = False) -> Iterator[Any]:
+def hints_within(hint: Any, *, is_deep: bool = False, skips_typed_dicts: bool = False) -> Iterator[Any]:
     """Yield an annotation and all its parts. Those of a record's fields count only if *is_deep*, as its class checks
     them."""
     found = {id(hint): hint}
@@ -75,7 +75,7 @@ def hints_within(hint: Any, *, is_deep: bool = False) -> Iterator[Any]:
         if not isinstance(cls, type):
             inner += (getattr(cls, name) for name in ("__supertype__", "__value__") if hasattr(cls, name))
             inner += filter(None, (cls.__bound__, *cls.__constraints__)) if isinstance(cls, TypeVar) else ()
-        elif is_deep or is_typed_dict(cls):
+        elif is_deep or (is_typed_dict(cls) and not skips_typed_dicts):
             inner += field_hints(cls).values()
         waiting += (found.setdefault(id(part), part) for part in inner if id(part) not in found)
 

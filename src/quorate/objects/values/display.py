@@ -35,9 +35,10 @@ from quorate.objects.values.hints import (
     Row,
     Type,
     record_of,
+    type_of,
 )
 from quorate.objects.values.instances import PRIVATE, StandIn, generic_origin_of, member_name, plain
-from quorate.objects.values.records import allows_extras, is_typed_dict
+from quorate.objects.values.records import allows_extras, config_of, is_typed_dict
 from quorate.objects.values.texts import has_text_form, text_of, text_parts
 
 Classes = Mapping[tuple[str, str], type]
@@ -220,6 +221,8 @@ def _public_fields(cls: type, record: Record) -> tuple[frozenset[str], dict[str,
     others, and whether the class is pydantic's."""
     hidden = excluded_fields(cls) | excluded_fields(record.cls) | (field_hints(cls).keys() - record.fields.keys())
     types = {name: one for name, one in record.fields.items() if name not in sent_as_any(record.cls)}
+    if config_of(cls).get("use_enum_values"):  # its enums count as `Any`, and a default must be shown by its text
+        types |= {name: type_of(str) for name, one in types.items() if one is ANY}
     return frozenset(hidden), types, is_pydantic_class(cls)
 
 
