@@ -33,15 +33,15 @@ def serializers_in(hint: Any) -> list[str]:
     return _serializers_among(checks_in(hint))
 
 
-def has_bare_serializer(hint: Any) -> bool:
-    """Whether an annotation has a serializer that belongs to no field, not even of a `TypedDict`."""
-    return any(map(serializers_of, hints_within(hint, skips_typed_dicts=True)))
-
-
 def serializers_of(hint: Any) -> set[str]:
     """The same without those of its parts, such as the items of a list."""
     bare = get_args(hint)[0] if get_origin(hint) is Annotated else hint
     return set(_serializers_among([*notes_of(hint), *[get_origin(bare) or bare] * is_pydantic_type(bare)]))
+
+
+def has_bare_serializer(hint: Any) -> bool:
+    """Whether an annotation has a serializer that belongs to no field, not even of a `TypedDict`."""
+    return any(map(serializers_of, hints_within(hint, skips_typed_dicts=True)))
 
 
 def _serializers_among(checks: Iterable[Any]) -> list[str]:
