@@ -497,6 +497,18 @@ class TestDigests:
         assert bench.session.next_deadline() == bench.now + 1000
         assert bench.reply(bench.designated, Outcome.EXECUTED, self.LARGE) == [Completed((self.LARGE,))]
 
+    def test_dig_4_a_liar_that_takes_back_its_digest_leaves_no_deadline_in_the_past(self, bench: Bench) -> None:
+        bench.open(b"a")
+        count, (liar, correct, _) = len(bench.sent), bench.others
+        self.agree(bench, liar, correct)
+        bench.digest(liar, b"lie" * 1000)
+        bench.now += 2000
+
+        assert bench.settle() == []
+        assert bench.session.next_deadline() > bench.now
+        bench.digest(liar, self.LARGE)
+        assert [sent.receivers for sent in bench.sent[count:]] == [EVERYONE]
+
     def test_dig_4_then_all_are_asked_once_and_nothing_is_signed_for_it(self, bench: Bench) -> None:
         """5.1: "it retransmits the request (as usual) requesting all replicas to send full replies"."""
         bench.open(b"a")

@@ -92,11 +92,15 @@ class Outstanding:
         """Whether the results' digest is agreed, but the full results have not been requested from all replicas yet. If
         so, also set the designated replier's deadline, at twice the time that the digests took.
         """
-        if self.was_asked_whole or self.votes.agreed() is None:
+        if not self._awaits_results():
             return False
         if self.whole_due is None:
             self.whole_due = 2 * now - self.began
         return True
+
+    def _awaits_results(self) -> bool:
+        """This may become false again, as a faulty replica can change its reply."""
+        return not self.was_asked_whole and self.votes.agreed() is not None
 
     def is_on_its_way(self, pacing: FixedPacing, now: int, sender: int | None = None) -> bool:
         """LINK-8: whether the request or its results are still in transit, on the link to *sender* or on any link.
@@ -113,6 +117,6 @@ class Outstanding:
 
     def next_deadline(self) -> int:
         """Return the next deadline for retransmitting or requesting the full results."""
-        if self.whole_due is None or self.was_asked_whole:
+        if self.whole_due is None or not self._awaits_results():
             return self.deadline
         return min(self.deadline, self.whole_due)

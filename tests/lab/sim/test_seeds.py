@@ -98,6 +98,10 @@ def test_a_read_of_a_client_that_is_shut_out_is_not_declined_either() -> None:
     survives(50001050, "access", 4, defaults=False)
 
 
+def test_a_client_sleeps_although_a_liar_changes_its_reply() -> None:
+    survives(541959530912, "improvised", 4)
+
+
 @pytest.mark.long
 def test_a_primary_that_delays_each_null_request_of_a_recovery_is_left() -> None:
     assert survives(1073769658769, "troubled-sites", 7).outcome.happened["recovery"] == 1
