@@ -51,7 +51,7 @@ SAME_NAME = {
     "replica/missing_proposals": {"core.missing_proposals": "AHEAD_MAX EAGER_TIMEOUTS"},
     "replica/pace": {
         "core.state": "GAPS HITCHES CLIENTS_MAX",
-        "core.suspicion.slow_primary": "LEAST SLOWER LATENESS_MAX LATENESS_LASTS",
+        "core.suspicion.slow_primary": "LEAST SLOWER LATENESS_MAX LATENESS_LASTS NULL_REQUESTS_IN_A_TIMEOUT",
     },
     "replica/settle": {"core.checkpoints": "STUCK_ROUNDS_MAX PACE_MAX", "core.retransmission": "IDLE_FACTOR"},
     "replica/suspicion": {"core.suspicion.timers": "TIME_FOR_A_MEBIBYTE ROUND_TRIPS COPIES"},
