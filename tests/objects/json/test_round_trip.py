@@ -229,7 +229,7 @@ class Constructed:
 
 
 class Prefixed(BaseModel):
-    amount: Annotated[str, pydantic.AfterValidator("#{}".format)] = Field("", validation_alias="sum")
+    amount: Annotated[str, pydantic.AfterValidator(lambda text: f"#{text}")] = Field("", validation_alias="sum")
 
 
 class Unpacked(BaseModel, ser_json_bytes="base64"):
@@ -304,7 +304,7 @@ def test_a_result_that_its_own_code_would_change_is_refused(value):
 
 
 class Salted(BaseModel):
-    word: Annotated[str, pydantic.AfterValidator("#{}".format), pydantic.PlainSerializer(lambda word: word)]
+    word: Annotated[str, pydantic.AfterValidator(lambda text: f"#{text}"), pydantic.PlainSerializer(lambda word: word)]
 
 
 class Account(BaseModel):
