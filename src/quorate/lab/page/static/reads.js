@@ -16,10 +16,10 @@ export function colourReads({ flights }) {
   }
 }
 
-// Each time that a client sends a read: when, and to whom.
-export function readsOf({ flights }) {
+// Each time that a client sends a read: when, and to whom. A lying replica may replay one, which is no read.
+export function readsOf({ flights, n }) {
   const reads = new Map();
-  for (const { t, from, to } of flights.filter(({ m }) => m === "READ")) {
+  for (const { t, from, to } of flights.filter(({ m, from }) => m === "READ" && from >= n)) {
     const key = `${from} ${t}`;
     if (!reads.has(key)) reads.set(key, { t, by: from, asked: [] });
     reads.get(key).asked.push(to);
