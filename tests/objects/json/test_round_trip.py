@@ -372,6 +372,18 @@ def test_a_result_that_would_change_and_has_no_place_for_the_mark_is_refused():
     assert "does not keep its `x`" in call_json(replica, cls, "load")["message"]
 
 
+class Abridged(Prefixed):
+    """Its serializer fails on what it has written."""
+
+    number: Annotated[str, pydantic.PlainSerializer(lambda number: f"*{int(number) % 100}")]
+
+
+def test_a_result_is_refused_if_it_would_be_accepted_but_cannot_be_compared():
+    replica, cls = desk_for(Abridged)
+    replica.open(cls, "a").put(Abridged(number="1234"))
+    assert "the serializer of Abridged fails" in call_json(replica, cls, "load").get("message", "")
+
+
 class Price(Stamp):
     amount: Annotated[Decimal, pydantic.AfterValidator(lambda one: round(one, 2))] = Decimal(0)
 

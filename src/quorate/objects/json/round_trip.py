@@ -43,23 +43,23 @@ def read_back(
     """Return those *doubtful* fields that come back different through the HTTP gateway. Raises TypeError if the code
     of the class would change another field, both its value and its JSON."""
     unmarked = _without_marks(shown)  # a client may replace the marked part
-    try:
-        with repeating():
-            own = list(unmarked.values()) if issubclass(record.cls, tuple) else unmarked
+    with repeating():
+        own = list(unmarked.values()) if issubclass(record.cls, tuple) else unmarked
+        try:
             sent = json.loads(json.dumps(quote_large_integers(own)), parse_float=Decimal)
             made = validate_json(Validator, _validator_of(record), record, sent, record.name)
-            inexact = _differing(made, original, doubtful)
-            if not has_code(record.cls) or "" in serialized_fields(record.cls):
-                return inexact
-            again = to_json(made, record)
-            again = dict(zip(shown, again, strict=True)) if type(again) is list else again
-            others = (name for name in shown if name not in doubtful and shown[name] == unmarked[name])
-            changed = _differing(made, original, (name for name in others if again.get(name) != shown[name]))
-    except MemoryError:
-        raise
-    except Exception:  # noqa: BLE001 - then it is refused when it is sent back
-        return []
-    if changed and not inexact:  # else it may only follow from those
+        except MemoryError:
+            raise
+        except Exception:  # noqa: BLE001 - then it is refused when it is sent back
+            return []
+        inexact = _differing(made, original, doubtful)
+        if not has_code(record.cls) or "" in serialized_fields(record.cls):
+            return inexact
+        again = to_json(made, record)
+        again = dict(zip(shown, again, strict=True)) if type(again) is list else again
+        others = (name for name in shown if name not in doubtful and shown[name] == unmarked[name])
+        changed = _differing(made, original, (name for name in others if again.get(name) != shown[name]))
+    if changed and not inexact:  # a field that is derived from an inexact one is only marked
         raise TypeError(
             f"the checks of a {record.name} would change its `{changed[0]}` if this JSON were sent back: give that "
             "field a serializer, let them accept what they have made, or return another class"
