@@ -33,7 +33,7 @@ def make_newcomers(
     directory: Path, configuration: ClusterConfiguration, wanted: int, passphrase_of: PassphraseSource
 ) -> tuple[Member, ...]:
     """Create *wanted* new replica folders in *directory*. Raises ConfigurationError if the cluster is not local."""
-    from quorate.backup import classes  # only now: it takes a tenth of a second to import
+    from quorate.backup import classes  # slow to import, and `quorate settings` does not need it
 
     host = _shared_host(configuration)
     beside = [directory / configuration.name_of(at) for at in range(configuration.replica_count)]

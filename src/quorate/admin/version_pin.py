@@ -15,7 +15,7 @@ async def pin_version(client: AsyncClient) -> None:
     Until then each replica runs the classes that it first started with, so a joining replica might run newer ones.
     """
     if has_versions(client.configuration.service):
-        from quorate.objects.declaration.builtin_methods import VERSION  # only classes need the time to import these
+        from quorate.objects.declaration.builtin_methods import VERSION  # slow to import, and only classes need it
         from quorate.objects.proxy.opened import call_of_service, written
 
         client.format_check.waive()  # an upgrade may need a backup or a replacement first

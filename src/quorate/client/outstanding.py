@@ -99,7 +99,7 @@ class Outstanding:
         return True
 
     def _awaits_results(self) -> bool:
-        """This may become false again, as a faulty replica can change its reply."""
+        """Whether only the designated replier's results are missing. A liar can undo that by changing its reply."""
         return not self.was_asked_whole and self.votes.agreed() is not None
 
     def is_on_its_way(self, pacing: FixedPacing, now: int, sender: int | None = None) -> bool:

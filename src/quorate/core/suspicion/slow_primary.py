@@ -136,8 +136,8 @@ def proposed(core: Core, sequence_number: int, batch: OpenBatch, excused: int, h
 
 
 def null_request_proposed(core: Core, sequence_number: int, proposed_at: int) -> None:
-    """Add up how late the awaited null requests are (rule 5 above). One that the view-change timer did not wait for
-    is on time."""
+    """Add up how late the awaited null requests are (rule 5 above). A null request is on time if it came before the
+    view-change timer started for its number."""
     pace, timers = core.pace, core.timers
     gap = max(0, proposed_at - timers.started - 2 * lateness(core)) if timers.timed == sequence_number else 0
     longest = timers.base // NULL_REQUESTS_IN_A_TIMEOUT + core.network.round_trip

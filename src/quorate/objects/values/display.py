@@ -221,7 +221,7 @@ def _public_fields(cls: type, record: Record) -> tuple[frozenset[str], dict[str,
     others, and whether the class is pydantic's."""
     hidden = excluded_fields(cls) | excluded_fields(record.cls) | (field_hints(cls).keys() - record.fields.keys())
     types = {name: one for name, one in record.fields.items() if name not in sent_as_any(record.cls)}
-    if config_of(cls).get("use_enum_values"):  # its enums count as `Any`, and a default must be shown by its text
+    if config_of(cls).get("use_enum_values"):  # enum fields have the type `Any` here; show a default's value
         types |= {name: type_of(str) for name, one in types.items() if one is ANY}
     return frozenset(hidden), types, is_pydantic_class(cls)
 

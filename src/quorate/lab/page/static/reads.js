@@ -16,7 +16,7 @@ export function colourReads({ flights }) {
   }
 }
 
-// Each time that a client sends a read: when, and to whom. A lying replica may replay one, which is no read.
+// Each time that a client sends a read: when, and to whom. Copies that a lying replica replays are left out.
 export function readsOf({ flights, n }) {
   const reads = new Map();
   for (const { t, from, to } of flights.filter(({ m, from }) => m === "READ" && from >= n)) {
