@@ -445,6 +445,24 @@ def test_connecting_to_nobody_says_who_is_missing_and_what_to_do(fake_cluster: A
     run(scenario())
 
 
+def test_a_waiting_client_finds_replicas_that_start_during_its_backoff(fake_cluster, run, monkeypatch) -> None:
+    monkeypatch.setattr("quorate.net.links._RECONNECT_SECONDS", 3600)
+
+    async def scenario() -> None:
+        async with fake_cluster() as cluster:
+            await cluster.stop()
+            async with connect(cluster.path, wait_seconds=0) as client:
+                waiting = asyncio.create_task(client.wait_connected(10))
+                await until(lambda: client._replicas.describe_unreachable().count("Connection refused") == 4)
+                for replica in cluster.replicas:
+                    await replica.start(cluster.port(replica.replica_id))
+                await waiting
+
+                assert await client.invoke(b"a") == b"done a"
+
+    run(scenario())
+
+
 def test_without_waiting_operations_wait_for_the_cluster(fake_cluster: Any, run: Any) -> None:
     async def scenario() -> None:
         async with fake_cluster(settings=QUICK) as cluster:

@@ -25,6 +25,8 @@ from quorate.net.links import Dialer, Identity, Link, LinkHandler, LinkLimits
 from quorate.net.switchboard import Switchboard, switchboard_if_compiled
 from quorate.net.tls import Credentials
 
+_REDIAL_SECONDS: Final = 0.25
+"""The longest backoff while a caller waits for links. The usual one could outlast much of that caller's timeout."""
 _REMEDIES: Final = {
     Code.OTHER_CLUSTER: (
         "this client's cluster.toml is of another cluster, or older than the cluster's last new start: "
@@ -263,7 +265,12 @@ class Replicas:
         """Wait until *holds* is true of the connected replicas."""
         while not holds(self.connected):
             self._opened.clear()
-            await self._opened.wait()
+            try:
+                async with asyncio.timeout(_REDIAL_SECONDS):
+                    await self._opened.wait()
+            except TimeoutError:
+                for dialer in self._dialers:
+                    dialer.redial()
 
     def close(self) -> None:
         """Close all links."""

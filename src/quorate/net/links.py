@@ -373,6 +373,7 @@ class Dialer:
         self._over = asyncio.Event()
         """Set while no handshake or link is active."""
         self._over.set()
+        self._redial = asyncio.Event()
         self._watchdog = Watchdog(lambda: ping and self.send(ping()), lambda: probe(identity, host, port, credentials))
         self._task = asyncio.get_running_loop().create_task(self._keep_connected(jitter))
 
@@ -393,6 +394,10 @@ class Dialer:
             return False
         return self.link.send(frame, at_once)
 
+    def redial(self) -> None:
+        """End the present backoff, if any."""
+        self._redial.set()
+
     def close(self) -> None:
         """Close the link, and stop reconnecting."""
         self._task.cancel()
@@ -411,8 +416,11 @@ class Dialer:
         while True:
             if await self._connect() >= _STEADY_SECONDS:
                 delay = _RECONNECT_SECONDS
-            # Jitter, so that those who lost the same peer do not all redial at once.
-            await asyncio.sleep(delay * (0.5 + 0.5 * jitter()))
+            self._redial.clear()
+            with suppress(TimeoutError):
+                # Jitter, so that those who lost the same peer do not all redial at once.
+                async with asyncio.timeout(delay * (0.5 + 0.5 * jitter())):
+                    await self._redial.wait()
             delay = min(2 * delay, _RECONNECT_SECONDS_MAX)
 
     async def _connect(self) -> float:
