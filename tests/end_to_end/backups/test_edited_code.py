@@ -14,6 +14,7 @@ from quorate.client.sync import connect_sync
 from quorate.errors import OperationFailed, RequestTimeout
 from quorate.folders.folder import load_configuration
 from quorate.runtime.disk.attempts import read_notes
+from support.deadlines import scaled
 
 pytestmark = pytest.mark.processes
 
@@ -75,8 +76,9 @@ def ask(*operations, timeout=30):
 
 def call(*texts):
     calls = ", ".join(f"c.open(bank.Account, 'a').{text}" for text in texts)
-    program = f"import quorate, bank\nwith quorate.connect_sync('c') as c: print([{calls}][-1])"
-    return int(subprocess.run([sys.executable, "-c", program], capture_output=True, check=True).stdout)
+    connect = f"quorate.connect_sync('c', wait_seconds={scaled(30)})"  # replicas restart after each dropped timer
+    program = f"import quorate, bank\nwith {connect} as c, quorate.timeout({scaled(30)}): print([{calls}][-1])"
+    return int(subprocess.run([sys.executable, "-c", program], stdout=subprocess.PIPE, check=True).stdout)
 
 
 def troubles(helpers):
