@@ -287,12 +287,35 @@ class Doubled(BaseModel):
     amount: Annotated[list[Stamp], pydantic.AfterValidator(lambda stamps: stamps * 2)]
 
 
+class Lowered(BaseModel, str_to_lower=True):
+    amount: str = "NOK 5"
+
+
+class Stripped(BaseModel):
+    amount: list[Annotated[str, pydantic.StringConstraints(strip_whitespace=True)]] = ["5 "]
+
+
+@dataclass
+class Price:
+    text: str = "nok 5"
+
+
+class Raised(BaseModel, str_to_upper=True):
+    amount: Price = Price()
+
+
+@pydantic.dataclasses.dataclass(config=pydantic.ConfigDict(str_strip_whitespace=True))
+class Trimmed:
+    amount: str = "5 "
+
+
 @pytest.mark.parametrize(
     "value",
     [
         *(cls(1) for cls in (Cents, Scaled, Constructed, Booked, Assigned, Created)),
         *(Appended([]), Prefixed(), Prefixed(sum="1"), Unpacked(amount="dGVzdA=="), Unlimited()),
         *(Stamped(sum="1"), Doubled(amount=[Stamp()])),
+        *(Lowered(), Stripped(), Raised(), Trimmed()),
     ],
     ids=repr,
 )

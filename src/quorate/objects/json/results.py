@@ -85,7 +85,7 @@ class ResultWriter(Walker):
         doubtful = doubtful_fields(record, fields, shown) if is_savable else []
         if serialized_fields(record.cls):
             shown = serialize_record(self._copy(value), record.cls, shown)
-        if not doubtful and not (is_savable and has_code(record.cls)):
+        if not doubtful and not (is_savable and has_code(record)):
             return shown
         if not doubtful and is_kept_by_checks(record, shown, value, self._copy, _unchecked_json):
             return shown

@@ -21,7 +21,7 @@ from quorate.objects.json.query import without_none
 from quorate.objects.json.serializers import field_of, has_users_serializers, serialized_fields
 from quorate.objects.validation.record_checks import are_equal, has_own_checks
 from quorate.objects.validation.repetition import repeating
-from quorate.objects.validation.validators import Validator, nodes_of
+from quorate.objects.validation.validators import Schema, Validator, nodes_of
 from quorate.objects.values.annotations import is_pydantic_class
 from quorate.objects.values.hints import ANY, VARIABLE, Collection, Either, Record, Type, with_bounds
 from quorate.objects.values.instances import is_written_out, layout_of
@@ -29,6 +29,7 @@ from quorate.objects.values.records import allows_extras, field_aliases
 
 _OF_JSON: Final = (str, int, float, bool, NoneType)
 _SEE_RAW_INPUT: Final = ("function-before", "function-wrap", "function-plain")
+_CONVERT_TEXT: Final = ("strip_whitespace", "to_lower", "to_upper")
 
 
 def may_be_inexact(record: Record) -> bool:
@@ -53,7 +54,7 @@ def read_back(
         except Exception:  # noqa: BLE001 - then it is refused when it is sent back
             return []
         inexact = _differing(made, original, doubtful)
-        if not has_code(record.cls) or "" in serialized_fields(record.cls):
+        if not has_code(record) or "" in serialized_fields(record.cls):
             return inexact
         again = to_json(made, record)
         again = dict(zip(shown, again, strict=True)) if type(again) is list else again
@@ -104,10 +105,13 @@ def is_kept_by_checks(
 @cache
 def _depends_on_spelling(record: Record) -> bool:
     """Whether the user's code writes a part of a record's JSON, or sees one before it is converted."""
-    validator = _validator_of(record)
-    nodes = () if validator is None or validator.problem else nodes_of(validator.schema)
-    sees_input = any(node["type"] in _SEE_RAW_INPUT or node.get("custom_init") for node in nodes)
+    sees_input = any(node["type"] in _SEE_RAW_INPUT or node.get("custom_init") for node in _schema_nodes(record))
     return sees_input or has_users_serializers(record.cls)
+
+
+def _schema_nodes(record: Record) -> Iterable[Schema]:
+    validator = _validator_of(record)
+    return () if validator is None or validator.problem else nodes_of(validator.schema)
 
 
 @cache
@@ -116,8 +120,11 @@ def _validator_of(record: Record) -> Validator | None:
 
 
 @cache
-def has_code(cls: type) -> bool:
-    """Whether the code of a class may turn its own JSON into another value."""
+def has_code(record: Record) -> bool:
+    """Whether the code of a class, or one of pydantic's conversions, may turn its own JSON into another value."""
+    cls, nodes = record.cls, _schema_nodes(record)
+    if any(node.get(key) or node.get("config", {}).get(f"str_{key}") for node in nodes for key in _CONVERT_TEXT):
+        return True
     has_converters = any(one.converter for one in getattr(cls, "__attrs_attrs__", ()))
     hooks = () if is_pydantic_class(cls) else (getattr(cls, name) for name in ("__new__", "__init__", "__setattr__"))
     has_descriptors = (layout := layout_of(cls)) is not None and bool(layout.descriptors)
