@@ -107,6 +107,23 @@ def test_much_is_hashed_in_slices_and_the_digest_is_the_same() -> None:
     assert digest == fast.table.checkpoint(1)
 
 
+def test_a_replica_hashes_the_checkpoint_of_a_lone_writer_in_many_slices() -> None:
+    """Hashing these at once would delay a reply by several milliseconds."""
+    at_replica, alone, changes = Bank(), Bank(), {}
+    at_replica.record_changes(changes)
+    for number in range(400):
+        at_replica.table.put(b"%d" % number, number)
+        alone.table.put(b"%d" % number, number)
+
+    digest, recorded = at_replica.checkpoint(1), [len(changes)]
+    while digest is None:
+        digest = at_replica.digest(1)
+        recorded.append(len(changes))
+    assert recorded[0] == 0
+    assert len(recorded) > 10
+    assert digest == alone.checkpoint(1)
+
+
 def test_a_method_that_is_missing_is_named() -> None:
     class Empty(TableService):
         pass

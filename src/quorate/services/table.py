@@ -31,6 +31,10 @@ from quorate.state import HASHED_A_CALL, ImmutableCodec, Shape, Table
 
 _HASHED_AT_ONCE: Final = 1000
 """Maximum number of changed keys or leaves that `checkpoint` hashes synchronously."""
+_HASHED_AT_ONCE_BY_REPLICA: Final = 64
+"""The same in a replica, where a reply waits meanwhile."""
+_SLICE_MIN: Final = 200
+"""The least effort of a call of `digest`. It grows with the backlog, so that a busy replica keeps up."""
 
 
 class _NeedsOrder(BaseException):
@@ -80,6 +84,8 @@ class TableService:
     Its values are bytes, text, numbers, and tuples of these."""
 
     disk_headroom: Headroom
+
+    __hashed_at_once = _HASHED_AT_ONCE
 
     def __new__(cls, *arguments: object, **named: object) -> Self:
         """Create the instance and its table. This is done in `__new__` so that subclasses need not call
@@ -144,11 +150,11 @@ class TableService:
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the table under *sequence_number*. Returns its digest, or None if there is much to hash."""
         self.table.freeze(sequence_number)
-        return self.table.digest(sequence_number) if self.table.unhashed <= _HASHED_AT_ONCE else None
+        return self.table.digest(sequence_number) if self.table.unhashed <= self.__hashed_at_once else None
 
     def digest(self, sequence_number: int) -> bytes | None:
         """The digest of a held checkpoint; None if there is more to hash. Each call hashes a little."""
-        is_hashed = self.table.is_hashed or self.table.hash_some(HASHED_A_CALL)
+        is_hashed = self.table.is_hashed or self.table.hash_some(min(_SLICE_MIN + self.table.unhashed, HASHED_A_CALL))
         return self.table.digest(sequence_number) if is_hashed else None
 
     def revert(self) -> None:
@@ -171,6 +177,7 @@ class TableService:
     def record_changes(self, into: dict[Path, bytes]) -> None:
         """From now on put what changes into *into*, for the state log. See `Table.record_changes`."""
         self.table.record_changes(into)
+        self.__hashed_at_once = _HASHED_AT_ONCE_BY_REPLICA  # only a replica has a state log
 
 
 def keys_in_leaf(path: Path, leaf: bytes) -> int:
