@@ -7,6 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
+from quorate.contract.service import digest_of
 from quorate.core.ports import Context
 from quorate.lab.sim.disk import leaves_of
 from quorate.objects.code.versions import stage
@@ -94,7 +95,7 @@ class Bank(Replica):
 
     def restart(self):
         self.number += 1
-        leaves = leaves_of(self.service, self.number, self.service.checkpoint(self.number))
+        leaves = leaves_of(self.service, self.number, digest_of(self.service, self.number))
         self.service = load_service(self.path.stem)
         self.service.install(self.number, leaves)
 
