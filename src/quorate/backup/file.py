@@ -178,8 +178,12 @@ class BackupReader:
         """Return one node unverified, in place of `leaves`; an empty leaf if there is none. Paths must ascend. Leaves
         on the way are not read, nor is this one unless *with_leaves*."""
         while self._unsought and self._unsought[-1] <= path:
-            at = self._unsought.pop()
-            kind, data = self._read_node(at, skips_leaf=at != path or not with_leaves)
+            at, header = self._unsought.pop(), self._file.read(_NODE.size)
+            if header[:1] == _LEAF and (at != path or not with_leaves):
+                self._file.seek(int.from_bytes(header[1:]), os.SEEK_CUR)
+                continue
+            self.position = self._file.seek(-len(header), os.SEEK_CUR)
+            kind, data = self._read_node(at)
             if kind is NodeKind.INNER:
                 self._unsought += reversed([(*at, n) for n, one in enumerate(child_digests(data)) if one != EMPTY])
             if at == path:
@@ -239,12 +243,9 @@ class BackupReader:
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise self.refused(f"its supplement is none: {str(error)[:200]}") from None
 
-    def _read_node(self, path: Path, skips_leaf: bool = False) -> tuple[NodeKind, bytes]:
+    def _read_node(self, path: Path) -> tuple[NodeKind, bytes]:
         at = self.position
         tag, length = _NODE.unpack(self._read(_NODE.size))
-        if tag == _LEAF and skips_leaf:
-            self.position = self._file.seek(self.position + length)
-            return NodeKind.LEAF, b""
         body = self._read(length)
         if tag == _LEAF:
             return NodeKind.LEAF, body

@@ -62,7 +62,7 @@ class Chain:
                 if kind_of_node(path, node.data, digest) is not node.kind:
                     raise BackupRefused(not_signed(last))
                 yield node
-            unread += reversed([((*path, at), one) for at, one in enumerate(children_of(node)) if one != EMPTY])
+                unread += reversed([((*path, at), one) for at, one in enumerate(children_of(node)) if one != EMPTY])
 
     def check(self, first: int, take: Callable[[int, Node], None]) -> int:
         """Check the state at the end of each file from the index *first* on, given that the one before is right.
