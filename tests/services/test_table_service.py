@@ -121,7 +121,7 @@ def test_a_replica_hashes_the_checkpoint_of_a_lone_writer_in_many_slices() -> No
         recorded.append(len(changes))
     assert recorded[0] == 0
     assert len(recorded) > 10
-    assert digest == alone.checkpoint(1)
+    assert digest == alone.table.checkpoint(1)
 
 
 def test_a_method_that_is_missing_is_named() -> None:

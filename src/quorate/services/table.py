@@ -29,12 +29,10 @@ from quorate.messages.leaves import pieces_of
 from quorate.messages.tree import Path
 from quorate.state import HASHED_A_CALL, ImmutableCodec, Shape, Table
 
-_HASHED_AT_ONCE: Final = 1000
-"""Maximum number of changed keys or leaves that `checkpoint` hashes synchronously."""
-_HASHED_AT_ONCE_BY_REPLICA: Final = 64
-"""The same in a replica, where a reply waits meanwhile."""
+_HASHED_AT_ONCE: Final = 64
+"""Maximum number of changed keys that `checkpoint` hashes itself. A client's reply waits for that."""
 _SLICE_MIN: Final = 200
-"""The least effort of a call of `digest`. It grows with the backlog, so that a busy replica keeps up."""
+"""Minimum number of keys that one `digest` call hashes. It takes more if many wait, so a busy replica keeps up."""
 
 
 class _NeedsOrder(BaseException):
@@ -84,8 +82,6 @@ class TableService:
     Its values are bytes, text, numbers, and tuples of these."""
 
     disk_headroom: Headroom
-
-    __hashed_at_once = _HASHED_AT_ONCE
 
     def __new__(cls, *arguments: object, **named: object) -> Self:
         """Create the instance and its table. This is done in `__new__` so that subclasses need not call
@@ -150,7 +146,7 @@ class TableService:
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the table under *sequence_number*. Returns its digest, or None if there is much to hash."""
         self.table.freeze(sequence_number)
-        return self.table.digest(sequence_number) if self.table.unhashed <= self.__hashed_at_once else None
+        return self.table.digest(sequence_number) if self.table.unhashed <= _HASHED_AT_ONCE else None
 
     def digest(self, sequence_number: int) -> bytes | None:
         """The digest of a held checkpoint; None if there is more to hash. Each call hashes a little."""
@@ -177,7 +173,6 @@ class TableService:
     def record_changes(self, into: dict[Path, bytes]) -> None:
         """From now on put what changes into *into*, for the state log. See `Table.record_changes`."""
         self.table.record_changes(into)
-        self.__hashed_at_once = _HASHED_AT_ONCE_BY_REPLICA  # only a replica has a state log
 
 
 def keys_in_leaf(path: Path, leaf: bytes) -> int:
