@@ -26,7 +26,7 @@ from quorate.net.switchboard import Switchboard, switchboard_if_compiled
 from quorate.net.tls import Credentials
 
 _REDIAL_SECONDS: Final = 0.25
-"""The longest backoff while a caller waits for links. The usual one could outlast much of that caller's timeout."""
+"""How often to dial while a caller waits for a connection. With backoff, its timeout could end before the next try."""
 _REMEDIES: Final = {
     Code.OTHER_CLUSTER: (
         "this client's cluster.toml is of another cluster, or older than the cluster's last new start: "
