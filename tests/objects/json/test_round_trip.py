@@ -326,6 +326,17 @@ def test_a_result_that_its_own_code_would_change_is_refused(value):
     assert repr(replica.open(cls, "a").load()) == repr(value)
 
 
+def test_a_text_that_pydantic_has_converted_can_be_loaded_and_saved():
+    class Validated(Lowered, validate_default=True, validate_assignment=True):
+        note: str = ""
+
+    value = Validated()
+    value.note = "PAID"
+    replica, cls = desk_for(Validated)
+    replica.open(cls, "a").put(value)
+    assert sent_back(replica, cls) == ({"amount": "nok 5", "note": "paid"}, None)
+
+
 class Salted(BaseModel):
     word: Annotated[str, pydantic.AfterValidator(lambda text: f"#{text}"), pydantic.PlainSerializer(lambda word: word)]
 
@@ -353,6 +364,10 @@ class MeasuredCard(Card):
         self.length = len(self.number)
 
 
+class LoweredWithSerializer(Lowered):
+    amount: Annotated[str, pydantic.PlainSerializer(str)] = "NOK 5"
+
+
 class Sparse(Prefixed):
     @pydantic.model_serializer(mode="wrap")
     def _without_none(self, handler):
@@ -365,13 +380,14 @@ class Sparse(Prefixed):
         (Card(number="12345678"), {"number": "****5678", "$inexact": "number"}),
         ({"number": "12345678"}, {"number": "****5678", "$inexact": "number"}),
         (MeasuredCard(number="12345"), {"number": "****2345", "length": 5, "$inexact": "number, length"}),
+        (LoweredWithSerializer(), {"amount": "NOK 5", "$inexact": "amount"}),
         (Sparse(sum="1"), {"amount": "#1", "$inexact": "amount"}),
         (
             Account(name="Ann", logins=[Salted(word="a")]),
             {"name": "ann", "logins": [{"word": "#a", "$inexact": "word"}]},
         ),
     ],
-    ids=["mask", "TypedDict", "derived", "model_serializer", "nested"],
+    ids=["mask", "TypedDict", "derived", "to_lower", "model_serializer", "nested"],
 )
 def test_a_field_that_its_serializer_does_not_keep_can_be_loaded_but_not_saved(value, shown):
     replica, cls = desk_for(CardMembers if type(value) is dict else type(value))

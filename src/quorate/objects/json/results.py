@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from quorate.objects.json.from_json import INEXACT
-from quorate.objects.json.round_trip import doubtful_fields, has_code, is_kept_by_checks, read_back
+from quorate.objects.json.round_trip import doubtful_fields, is_kept_by_checks, may_change_input, read_back
 from quorate.objects.json.serializers import serialize_record, serialized_fields
 from quorate.objects.values import codec
 from quorate.objects.values.display import TEXT_WRITERS, Walker, alternatives, tag_of
@@ -85,7 +85,7 @@ class ResultWriter(Walker):
         doubtful = doubtful_fields(record, fields, shown) if is_savable else []
         if serialized_fields(record.cls):
             shown = serialize_record(self._copy(value), record.cls, shown)
-        if not doubtful and not (is_savable and has_code(record)):
+        if not doubtful and not (is_savable and may_change_input(record)):
             return shown
         if not doubtful and is_kept_by_checks(record, shown, value, self._copy, _unchecked_json):
             return shown

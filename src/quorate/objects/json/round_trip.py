@@ -54,7 +54,7 @@ def read_back(
         except Exception:  # noqa: BLE001 - then it is refused when it is sent back
             return []
         inexact = _differing(made, original, doubtful)
-        if not has_code(record) or "" in serialized_fields(record.cls):
+        if not may_change_input(record) or "" in serialized_fields(record.cls):
             return inexact
         again = to_json(made, record)
         again = dict(zip(shown, again, strict=True)) if type(again) is list else again
@@ -120,8 +120,8 @@ def _validator_of(record: Record) -> Validator | None:
 
 
 @cache
-def has_code(record: Record) -> bool:
-    """Whether the code of a class, or one of pydantic's conversions, may turn its own JSON into another value."""
+def may_change_input(record: Record) -> bool:
+    """Whether a class may store other values than it is given, by its own code or pydantic's string conversions."""
     cls, nodes = record.cls, _schema_nodes(record)
     if any(node.get(key) or node.get("config", {}).get(f"str_{key}") for node in nodes for key in _CONVERT_TEXT):
         return True
