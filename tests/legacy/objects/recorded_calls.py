@@ -45,7 +45,7 @@ def record(seed, state_format, count=1500):
         digest.update(service.query(operation, context) or b"ordered")
         digest.update(service.execute(operation, context))
         if number % 100 == 0:
-            digest.update(service.checkpoint(number))
+            digest.update(service.checkpoint(number) or service.table.digest(number))
     return digest.hexdigest()[:16]
 
 

@@ -9,6 +9,7 @@ from unittest.mock import patch
 import quorate
 from objects.like_python import prelude
 from quorate import native
+from quorate.contract.service import digest_of
 from quorate.core.ports import Context
 from quorate.objects.declaration.builtin_methods import SWITCH
 from quorate.objects.declaration.classes import class_infos_in
@@ -195,7 +196,7 @@ class Replicated:
 
     def checkpoint(self):
         self._number += 1
-        digest = self._agreed("digests", *(one.checkpoint(self._number) for one in (self._calm, self._disturbed)))
+        digest = self._agreed("digests", *(digest_of(one, self._number) for one in (self._calm, self._disturbed)))
         self._stable, self._log = (self._number, digest), []
         return digest
 
@@ -213,7 +214,7 @@ class Replicated:
         had = leaves_of(self._calm, *self._stable)
         self._disturbed.revert()
         self._number += 1
-        self._stable, self._log = (self._number, self._calm.checkpoint(self._number)), []
+        self._stable, self._log = (self._number, digest_of(self._calm, self._number)), []
         leaves = dict.fromkeys(had, b"") | leaves_of(self._calm, *self._stable)
         self._disturbed.install(self._number, {path: leaf for path, leaf in leaves.items() if leaf != had.get(path)})
 

@@ -14,6 +14,7 @@ import pytest
 import quorate
 from quorate import native
 from quorate.config import Settings
+from quorate.contract.service import digest_of
 from quorate.core.ports import Context
 from quorate.messages.access import Grant
 from quorate.objects.engine import outcomes
@@ -282,7 +283,7 @@ def test_both_paths_give_the_same_answers_rows_and_charges(replica_of, is_multi_
                 answers.append(execute(service, keyed, context))
         assert all(word in b"".join(answers) for word in (b"overdrawn", b"KeyReused", b"TooManyKeys", b"room"))
         assert service.next_deadline()
-        return answers, service.checkpoint(1), service.request_budget, service.stored_checksums
+        return answers, digest_of(service, 1), service.request_budget, service.stored_checksums
 
     def in_python(service, *arguments):
         vars(service).pop("execute", None)
