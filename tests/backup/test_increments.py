@@ -166,6 +166,15 @@ def test_backup_6_a_row_that_the_administrator_has_forged_and_signed_is_refused(
     assert path.name in cache.back_up(code=8)["gap"]
 
 
+def test_a_restore_names_the_full_backup_if_that_is_damaged(cache, tmp_path):
+    fill(cache, 1, range(10))
+    cache.back_up()
+    full, increment = files_in(cache.folder)
+    full.write_bytes(full.read_bytes().replace(b"value 0 299", b"value 0 298"))
+    refusal = cache.run("restore", tmp_path / "restored", code=1).stderr
+    assert (full.name in refusal, increment.name in refusal) == (True, False)
+
+
 FORGERIES = {
     "omitted": lambda changes: changes[:-1],
     "none": lambda changes: [],

@@ -11,7 +11,7 @@ from heapq import merge
 from itertools import groupby, repeat, zip_longest
 from typing import Final
 
-from quorate.backup.file import BackupReader
+from quorate.backup.file import BackupReader, matches_checksum
 from quorate.backup.gathering import Node
 from quorate.backup.history.changes import Change, Form, applied, children_of
 from quorate.backup.history.increment import changes_in
@@ -60,7 +60,9 @@ class Chain:
             node = self.node(path, with_leaves=with_leaves)
             if with_leaves or node.kind is NodeKind.INNER:
                 if kind_of_node(path, node.data, digest) is not node.kind:
-                    raise BackupRefused(not_signed(last))
+                    if matches_checksum(self._parts[0].path):
+                        raise BackupRefused(not_signed(last))
+                    raise self._base.refused("it is damaged, as it does not match its checksum")
                 yield node
                 unread += reversed([((*path, at), one) for at, one in enumerate(children_of(node)) if one != EMPTY])
 
