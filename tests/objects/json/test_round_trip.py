@@ -296,12 +296,12 @@ class Stripped(BaseModel):
 
 
 @dataclass
-class Price:
+class Quote:
     text: str = "nok 5"
 
 
 class Raised(BaseModel, str_to_upper=True):
-    amount: Price = Price()
+    amount: Quote = Quote()
 
 
 @pydantic.dataclasses.dataclass(config=pydantic.ConfigDict(str_strip_whitespace=True))
@@ -313,28 +313,49 @@ class Trimmed:
     "value",
     [
         *(cls(1) for cls in (Cents, Scaled, Constructed, Booked, Assigned, Created)),
-        *(Appended([]), Prefixed(), Prefixed(sum="1"), Unpacked(amount="dGVzdA=="), Unlimited()),
+        *(Appended([]), Prefixed(), Prefixed(sum="1"), Unpacked(amount="dGVzdA==")),
         *(Stamped(sum="1"), Doubled(amount=[Stamp()])),
-        *(Lowered(), Stripped(), Raised(), Trimmed()),
     ],
     ids=repr,
 )
-def test_a_result_that_its_own_code_would_change_is_refused(value):
+def test_a_result_that_its_own_code_changes_every_time_is_refused(value):
     replica, cls = desk_for(type(value))
     replica.open(cls, "a").put(value)
     assert "would change its `amount`" in call_json(replica, cls, "load")["message"]
     assert repr(replica.open(cls, "a").load()) == repr(value)
 
 
-def test_a_text_that_pydantic_has_converted_can_be_loaded_and_saved():
-    class Validated(Lowered, validate_default=True, validate_assignment=True):
-        note: str = ""
+class Tidied(BaseModel):
+    amount: Annotated[str, pydantic.BeforeValidator(str.strip)] = "5 "
 
-    value = Validated()
-    value.note = "PAID"
-    replica, cls = desk_for(Validated)
+
+@dataclass
+class Rounding:
+    amount: float = 0.0
+
+    def __post_init__(self):
+        self.amount = float(round(self.amount))
+
+
+(UNROUNDED := Rounding()).amount = 1.25
+
+
+@pytest.mark.parametrize(
+    "value", [Lowered(), Stripped(), Raised(), Trimmed(), Tidied(), Unlimited(), UNROUNDED], ids=repr
+)
+def test_a_default_or_assigned_value_that_its_checks_would_convert_can_be_loaded_but_not_saved(value):
+    replica, cls = desk_for(type(value))
     replica.open(cls, "a").put(value)
-    assert sent_back(replica, cls) == ({"amount": "nok 5", "note": "paid"}, None)
+    read, refusal = sent_back(replica, cls)
+    assert (read.pop("$inexact"), replica.open(cls, "a").load()) == ("amount", value)
+    assert "remove that member" in refusal["message"]
+    assert (
+        "$inexact" in call_json(replica, cls, "*schemas")["components"][f"{type(value).__name__}Output"]["properties"]
+    )
+
+    assert call_json(replica, cls, "save", value=read) is None
+    read, refusal = sent_back(replica, cls)
+    assert ("$inexact" in read, refusal) == (False, None)
 
 
 class Salted(BaseModel):
@@ -364,10 +385,6 @@ class MeasuredCard(Card):
         self.length = len(self.number)
 
 
-class LoweredWithSerializer(Lowered):
-    amount: Annotated[str, pydantic.PlainSerializer(str)] = "NOK 5"
-
-
 class Sparse(Prefixed):
     @pydantic.model_serializer(mode="wrap")
     def _without_none(self, handler):
@@ -380,14 +397,13 @@ class Sparse(Prefixed):
         (Card(number="12345678"), {"number": "****5678", "$inexact": "number"}),
         ({"number": "12345678"}, {"number": "****5678", "$inexact": "number"}),
         (MeasuredCard(number="12345"), {"number": "****2345", "length": 5, "$inexact": "number, length"}),
-        (LoweredWithSerializer(), {"amount": "NOK 5", "$inexact": "amount"}),
         (Sparse(sum="1"), {"amount": "#1", "$inexact": "amount"}),
         (
             Account(name="Ann", logins=[Salted(word="a")]),
             {"name": "ann", "logins": [{"word": "#a", "$inexact": "word"}]},
         ),
     ],
-    ids=["mask", "TypedDict", "derived", "to_lower", "model_serializer", "nested"],
+    ids=["mask", "TypedDict", "derived", "model_serializer", "nested"],
 )
 def test_a_field_that_its_serializer_does_not_keep_can_be_loaded_but_not_saved(value, shown):
     replica, cls = desk_for(CardMembers if type(value) is dict else type(value))
@@ -505,10 +521,10 @@ def test_a_typed_dict_and_a_named_tuple_are_marked_like_other_records(hint, valu
 
 
 def test_generated_clients_know_the_mark_of_a_record_that_may_have_it():
-    replica, cls = desk_for(Event | Cents)
+    replica, cls = desk_for(Event | Cents | Quote)
     schemas = call_json(replica, cls, "*schemas")["components"]
     marked = {name for name, schema in schemas.items() if "$inexact" in schema["properties"]}
-    assert marked == {"TaggedEvent", "TaggedEventOutput", "Dated", "DatedOutput"}
+    assert marked == {"TaggedEvent", "TaggedEventOutput", "Dated", "DatedOutput", "TaggedCents", "TaggedCentsOutput"}
 
 
 def test_a_result_is_read_back_only_if_it_is_in_doubt_and_can_be_saved(monkeypatch):

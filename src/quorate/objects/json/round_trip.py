@@ -35,24 +35,20 @@ _CONVERT_TEXT: Final = ("strip_whitespace", "to_lower", "to_upper")
 def may_be_inexact(record: Record) -> bool:
     """Whether the JSON of some record of this type may have the member `INEXACT`."""
     is_evident = _kinds_of_fields(record)[0].issuperset(record.fields)
-    return not is_evident or allows_extras(record.cls) or bool(serialized_fields(record.cls))
+    return (
+        not is_evident or allows_extras(record.cls) or bool(serialized_fields(record.cls)) or may_change_input(record)
+    )
 
 
 def read_back(
     record: Record, shown: Any, doubtful: list[str], original: Any, to_json: Callable[[Any, Type], Any]
 ) -> list[str]:
-    """Return those *doubtful* fields that come back different through the HTTP gateway. Raises TypeError if the code
-    of the class would change another field, both its value and its JSON."""
+    """Return the fields that come back different through the HTTP gateway: *doubtful* ones, and those whose value and
+    JSON the class's checks change. Raises TypeError if the checks would change that again, as a hash does."""
     unmarked = _without_marks(shown)  # a client may replace the marked part
     with repeating():
-        own = list(unmarked.values()) if issubclass(record.cls, tuple) else unmarked
-        try:
-            sent = json.loads(json.dumps(quote_large_integers(own)), parse_float=Decimal)
-            made = validate_json(Validator, _validator_of(record), record, sent, record.name)
-        except MemoryError:
-            raise
-        except Exception:  # noqa: BLE001 - then it is refused when it is sent back
-            return []
+        if (made := _load(record, unmarked)) is None:
+            return []  # it is refused when it is sent back
         inexact = _differing(made, original, doubtful)
         if not may_change_input(record) or "" in serialized_fields(record.cls):
             return inexact
@@ -60,12 +56,26 @@ def read_back(
         again = dict(zip(shown, again, strict=True)) if type(again) is list else again
         others = (name for name in shown if name not in doubtful and shown[name] == unmarked[name])
         changed = _differing(made, original, (name for name in others if again.get(name) != shown[name]))
-    if changed and not inexact:  # a field that is derived from an inexact one is only marked
-        raise TypeError(
-            f"the checks of a {record.name} would change its `{changed[0]}` if this JSON were sent back: give that "
-            "field a serializer, let them accept what they have made, or return another class"
-        )
-    return inexact + changed
+        if inexact or not changed:  # a field that is derived from an inexact one is only marked
+            return inexact + changed
+        if (twice := _load(record, again)) is not None and not _differing(twice, made, changed):
+            return changed
+    raise TypeError(
+        f"the checks of a {record.name} would change its `{changed[0]}` if this JSON were sent back: give that "
+        "field a serializer, let them accept what they have made, or return another class"
+    )
+
+
+def _load(record: Record, shown: dict[str, Any]) -> Any:
+    """Return the record that a client's copy of this JSON would make, or None if it would be refused."""
+    own = list(shown.values()) if issubclass(record.cls, tuple) else shown
+    try:
+        sent = json.loads(json.dumps(quote_large_integers(own)), parse_float=Decimal)
+        return validate_json(Validator, _validator_of(record), record, sent, record.name)
+    except MemoryError:
+        raise
+    except Exception:  # noqa: BLE001 - whatever pydantic or a check raises
+        return None
 
 
 def _differing(made: Any, original: Any, names: Iterable[str]) -> list[str]:
