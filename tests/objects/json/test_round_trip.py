@@ -527,6 +527,22 @@ def test_generated_clients_know_the_mark_of_a_record_that_may_have_it():
     assert marked == {"TaggedEvent", "TaggedEventOutput", "Dated", "DatedOutput", "TaggedCents", "TaggedCentsOutput"}
 
 
+def test_the_schema_of_a_named_tuple_has_room_for_the_mark():
+    replica, cls = desk_for(DatedPair)
+    replica.open(cls, "a").put(DatedPair(1, DAY))
+    schema = call_json(replica, cls, "*schemas")["components"]["DatedPairOutput"]
+    assert (schema["minItems"], schema["maxItems"], len(call_json(replica, cls, "load"))) == (2, 3, 3)
+
+
+def test_a_refusal_names_the_field_that_changes_every_time():
+    class Login(Lowered):
+        word: Annotated[str, pydantic.AfterValidator(lambda text: f"#{text}")]
+
+    replica, cls = desk_for(Login)
+    replica.open(cls, "a").put(Login(word="a"))
+    assert "would change its `word`" in call_json(replica, cls, "load")["message"]
+
+
 def test_a_result_is_read_back_only_if_it_is_in_doubt_and_can_be_saved(monkeypatch):
     @dataclass
     class Row:

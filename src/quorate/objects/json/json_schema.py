@@ -184,10 +184,11 @@ class Schemas:
                 fields |= {name: {} for name in shown if name in serialized and not serializers_in(hints.get(name))}
             is_complete = is_result and not issubclass(record.cls, dict)
             required = [*(constructor_parameters if is_complete else required_fields)(record)]
+            if self._uses_serializers and may_be_inexact(record):  # so that generated clients send it back
+                mark = _TEXT | {"description": "The fields that would come back as other values."}
+                fields[INEXACT] = object_schema({INEXACT: mark}, [INEXACT]) if issubclass(record.cls, tuple) else mark
             if issubclass(record.cls, tuple):
                 return _tuple([*fields.values()], len(required), ", ".join(fields))
-            if self._uses_serializers and may_be_inexact(record):  # so that generated clients send it back
-                fields[INEXACT] = _TEXT | {"description": "The fields that would come back as other values."}
             if is_tagged:
                 member, tag = tag_of(record)
                 fields[member], required = _PLAIN[type(tag)] | {"enum": [tag]}, [*required, member]

@@ -32,7 +32,7 @@ _DEPTH_MAX: Final = 20
 
 class ResultWriter(Walker):
     """Converts a result. A record of a *savable* class is marked as `INEXACT` if its JSON stands for another one, and
-    raises TypeError if its own code would change it each time it is saved.
+    raises TypeError if its own code would change even what it has made of that JSON.
 
     Plain data and records are read where they are. Any other part is first copied through the codec, by *write*, which
     refuses what cannot travel.

@@ -58,12 +58,14 @@ def read_back(
         changed = _differing(made, original, (name for name in others if again.get(name) != shown[name]))
         if inexact or not changed:  # a field that is derived from an inexact one is only marked
             return inexact + changed
-        if (twice := _load(record, again)) is not None and not _differing(twice, made, changed):
-            return changed
-    raise TypeError(
-        f"the checks of a {record.name} would change its `{changed[0]}` if this JSON were sent back: give that "
-        "field a serializer, let them accept what they have made, or return another class"
-    )
+        twice = _load(record, again)
+        unstable = changed if twice is None else _differing(twice, made, changed)
+    if unstable:
+        raise TypeError(
+            f"the checks of a {record.name} would change its `{unstable[0]}` if this JSON were sent back: give that "
+            "field a serializer, let them accept what they have made, or return another class"
+        )
+    return changed
 
 
 def _load(record: Record, shown: dict[str, Any]) -> Any:
