@@ -239,8 +239,8 @@ def test_the_native_path_misses_neither_a_close_nor_a_copy(gateway, connect, mon
     monkeypatch.setattr(client, "PLAIN_ANSWERS", 1)
     monkeypatch.setattr(express, "_PAUSE_SECONDS", 0.0)
     resume(gateway)
-    (first := connect()).ask("PING")
-    eventually(lambda: first.served.is_aboard, "the native path")
+    first = connect()
+    eventually(lambda: first.ask("PING") and first.served.is_aboard, "the native path")
     gateway.invoker.is_holding = True
     first.give_up("INCR n")
     resume(gateway)
