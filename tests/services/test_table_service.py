@@ -8,6 +8,7 @@ import pytest
 
 import quorate
 from quorate import Context, TableService
+from quorate.objects.engine.service import ObjectsService
 from quorate.services.conformance import assert_conforms
 from quorate.services.loading import load_service
 
@@ -107,9 +108,16 @@ def test_much_is_hashed_in_slices_and_the_digest_is_the_same() -> None:
     assert digest == fast.table.checkpoint(1)
 
 
-def test_a_replica_hashes_the_checkpoint_of_a_lone_writer_in_many_slices() -> None:
+def test_a_checkpoint_of_a_thousand_keys_has_its_digest_at_once() -> None:
+    bank = Bank()
+    for number in range(1000):
+        bank.table.put(b"%d" % number, number)
+    assert len(bank.checkpoint(1)) == 32
+
+
+def test_classes_hash_the_checkpoint_of_a_lone_writer_in_many_slices() -> None:
     """Hashing these at once would delay a reply by several milliseconds."""
-    at_replica, alone, changes = Bank(), Bank(), {}
+    at_replica, alone, changes = ObjectsService({}), ObjectsService({}), {}
     at_replica.record_changes(changes)
     for number in range(400):
         at_replica.table.put(b"%d" % number, number)

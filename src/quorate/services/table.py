@@ -29,8 +29,6 @@ from quorate.messages.leaves import pieces_of
 from quorate.messages.tree import Path
 from quorate.state import HASHED_A_CALL, ImmutableCodec, Shape, Table
 
-_HASHED_AT_ONCE: Final = 64
-"""Maximum number of changed keys that `checkpoint` hashes itself. A client's reply waits for that."""
 _SLICE_MIN: Final = 200
 """Minimum number of keys that one `digest` call hashes. It takes more if many wait, so a busy replica keeps up."""
 
@@ -82,6 +80,9 @@ class TableService:
     Its values are bytes, text, numbers, and tuples of these."""
 
     disk_headroom: Headroom
+
+    _hashed_at_once = 1000
+    """Maximum number of changed keys that `checkpoint` hashes itself. A client's reply waits for that."""
 
     def __new__(cls, *arguments: object, **named: object) -> Self:
         """Create the instance and its table. This is done in `__new__` so that subclasses need not call
@@ -146,7 +147,7 @@ class TableService:
     def checkpoint(self, sequence_number: int) -> bytes | None:
         """Freeze the table under *sequence_number*. Returns its digest, or None if there is much to hash."""
         self.table.freeze(sequence_number)
-        return self.table.digest(sequence_number) if self.table.unhashed <= _HASHED_AT_ONCE else None
+        return self.table.digest(sequence_number) if self.table.unhashed <= self._hashed_at_once else None
 
     def digest(self, sequence_number: int) -> bytes | None:
         """The digest of a held checkpoint; None if there is more to hash. Each call hashes a little."""

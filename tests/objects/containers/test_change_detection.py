@@ -11,6 +11,7 @@ from unittest.mock import patch
 import pytest
 
 from quorate import Map
+from quorate.contract.service import digest_of
 from quorate.objects.containers.base import Contents
 from quorate.objects.rows import ChangedRows, MemoryRows
 from quorate.objects.values import codec
@@ -141,6 +142,6 @@ def test_only_format_4_rewrites_a_member_whose_value_has_another_type(bank_of, s
     bank["a"].do("self.x[0] = [Colour.RED]")
     bank.switch(body, HEAD.replace('"red"', "1.0"))
     bank["a"].do("pass")
-    before = bank.service.checkpoint(1)
+    before = digest_of(bank.service, 1)
     bank["a"].do("self.x[0]")
-    assert (bank.service.checkpoint(2) == before) == (state_format == 5)
+    assert (digest_of(bank.service, 2) == before) == (state_format == 5)

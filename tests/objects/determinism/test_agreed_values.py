@@ -27,6 +27,7 @@ import pytest
 import time_machine
 
 import quorate
+from quorate.contract.service import digest_of
 from quorate.core.ports import Context
 from quorate.errors import NotReady
 from quorate.messages.access import STATE_FORMAT
@@ -131,7 +132,7 @@ def test_the_draws_of_a_library_change_no_other_number_and_no_state(draw):
     for own in ("0", "random.random(), quorate.uuid()"):
         expected = quiet.open(Probe, "a").show(f"(0, {own})[1:]")
         assert traced.open(Probe, "a").show(f"(in_library({draw!r}), {own})[1:]") == expected
-    assert traced.clock.service.checkpoint(1) == quiet.clock.service.checkpoint(1)
+    assert digest_of(traced.clock.service, 1) == digest_of(quiet.clock.service, 1)
     assert probe().show(f"in_library({draw!r})") == probe().show(f"in_library({draw!r})")
 
 

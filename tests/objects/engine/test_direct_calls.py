@@ -11,6 +11,7 @@ import msgspec
 import pytest
 
 import quorate
+from quorate.contract.service import digest_of
 from quorate.core.ports import Context
 from quorate.objects.declaration.builtin_methods import DELETE, FIELDS
 from quorate.objects.declaration.classes import class_info
@@ -181,8 +182,8 @@ def test_both_give_the_same(seed: int) -> None:
         assert both[0].stored_checksums == both[1].stored_checksums
         if random.random() < 0.05:
             checkpoint += 1
-            digests = [each.checkpoint(checkpoint) for each in both]
-            assert digests[0] == digests[1] is not None
+            digests = [digest_of(each, checkpoint) for each in both]
+            assert digests[0] == digests[1]
         elif random.random() < 0.05:
             for each in both:
                 each.revert()
@@ -196,7 +197,7 @@ def test_both_give_the_same_at_the_ends_of_64_bits(first: int) -> None:
         for amount in (0, first, second):
             operation = encode_plain([WITH_TYPES, call("Counter", str(second), "add", (amount,))])
             assert both[0].execute(operation, context) == both[1].execute(operation, context)
-        assert both[0].checkpoint(number) == both[1].checkpoint(number)
+        assert digest_of(both[0], number) == digest_of(both[1], number)
 
 
 def test_a_simple_call_does_not_reach_python():

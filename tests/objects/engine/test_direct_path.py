@@ -18,6 +18,7 @@ import pytest
 import quorate
 from objects.validation.test_constraints import replica_of
 from quorate.contract.nesting import call_nested
+from quorate.contract.service import digest_of
 from quorate.core.ports import Context
 from quorate.objects.call_context import current_call_context
 from quorate.objects.declaration.classes import class_info
@@ -257,7 +258,7 @@ def history(seed, state_format, *, is_fast, request_size):
             except SystemExit:
                 seen.append("exit")
             seen.append((service.request_budget[0], service.disk_headroom[0], service.stored_checksums[0]))
-    return seen, service.checkpoint(1)
+    return seen, digest_of(service, 1)
 
 
 @crossed(has_module_values=[False, True], state_format=[3, 4, 5])

@@ -5,6 +5,7 @@ from contextlib import nullcontext
 
 import pytest
 
+from quorate.contract.service import digest_of
 from quorate.runtime.method_output import _MethodHandler
 from support.objects.migrations import HEAD
 
@@ -26,9 +27,9 @@ def upgraded(bank_of, container, migration, state_format):
 @pytest.mark.parametrize("container", FIELDS)
 def test_an_old_entry_is_stored_only_when_it_changes(bank_of, container, migration, state_format):
     bank = upgraded(bank_of, container, migration, state_format)
-    before = bank.service.checkpoint(1)
+    before = digest_of(bank.service, 1)
     bank["a"].do("repr(self.x)")
-    assert (bank.service.checkpoint(2) == before) == (state_format == 5)
+    assert (digest_of(bank.service, 2) == before) == (state_format == 5)
     bank["a"].do("self.x[0].note = 'new'")
     assert bank["a"].show("self.x[0]") == "Entry(text='old', note='new')"
 

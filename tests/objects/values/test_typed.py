@@ -22,6 +22,7 @@ import pytest
 import typing_extensions
 
 import quorate
+from quorate.contract.service import digest_of
 from quorate.objects.values import codec, converters, typed
 from quorate.objects.values.hints import type_of
 from quorate.objects.values.scopes import Scope
@@ -338,7 +339,7 @@ def test_answers_states_and_charges_are_those_of_the_general_codec(state_format)
             with suppress(TypeError):
                 method(random.choice("xy"), random.choice(SAMPLES[Item]))
         assert len(seen) > 100
-        return seen, service.stored_checksums[0], service.request_budget[0], service.checkpoint(1)
+        return seen, service.stored_checksums[0], service.request_budget[0], digest_of(service, 1)
 
     with patch.object(typed, "_DEPTH_MAX", -1):
         expected = history()
@@ -372,7 +373,7 @@ def test_keys_are_stored_and_refused_as_by_the_general_codec():
                 except TypeError as error:
                     seen.append(error.args)
         assert {type(one) for one in seen} == {str, tuple}
-        return seen, replica.service.checkpoint(1)
+        return seen, digest_of(replica.service, 1)
 
     with patch.object(typed, "_DEPTH_MAX", -1):
         expected = history()

@@ -12,6 +12,7 @@ from pkgutil import walk_packages
 import pytest
 
 import quorate.objects
+from quorate.contract.service import digest_of
 from quorate.lab.sim.disk import leaves_of
 from support.objects.replica import unpinned_paths
 
@@ -34,7 +35,7 @@ Level = IntEnum("Level", "LOW")
 
 
 def stored_bytes(bank):
-    return b"".join(leaves_of(bank.service, bank.number, bank.service.checkpoint(bank.number)).values())
+    return b"".join(leaves_of(bank.service, bank.number, digest_of(bank.service, bank.number)).values())
 
 
 @pytest.mark.parametrize(
