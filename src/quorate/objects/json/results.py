@@ -31,8 +31,8 @@ _DEPTH_MAX: Final = 20
 
 
 class ResultWriter(Walker):
-    """Converts a result. A record of a *savable* class is marked as `INEXACT` if its JSON stands for another one, and
-    raises TypeError if its own code would change even what it has made of that JSON.
+    """Converts a result to JSON. A record of a *savable* class is marked as `INEXACT` if saving its JSON would store
+    another value. Raises TypeError if a second load and save would change it again.
 
     Plain data and records are read where they are. Any other part is first copied through the codec, by *write*, which
     refuses what cannot travel.

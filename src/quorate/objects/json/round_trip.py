@@ -43,8 +43,10 @@ def may_be_inexact(record: Record) -> bool:
 def read_back(
     record: Record, shown: Any, doubtful: list[str], original: Any, to_json: Callable[[Any, Type], Any]
 ) -> list[str]:
-    """Return the fields that come back different through the HTTP gateway: *doubtful* ones, and those whose value and
-    JSON the class's checks change. Raises TypeError if the checks would change that again, as a hash does."""
+    """Load the JSON *shown* as the HTTP gateway would, and return the fields that differ from the *original*.
+
+    A *doubtful* field counts if its value differs. Any other counts only if its JSON differs too. Raises TypeError if a
+    second load changes such a field again, as a validator that hashes a password does."""
     unmarked = _without_marks(shown)  # a client may replace the marked part
     with repeating():
         if (made := _load(record, unmarked)) is None:
