@@ -50,7 +50,7 @@ class Treacherous(RedisService):
 
 
 def start(tmp_path, monkeypatch, helpers, count=4, **settings):
-    settings.setdefault("checkpoint_interval", 4)
+    settings.setdefault("checkpoint_interval", 32)
     (tmp_path / "treacherous.py").write_text(SERVICE)
     monkeypatch.chdir(tmp_path)
     addresses = [(LOOPBACK, port) for port in free_ports(count)]
@@ -83,12 +83,13 @@ def in_python(helpers, directory, reason):
     ids=["memory", "memory and signatures", "sync", "sync and signatures"],
 )
 def test_all_replicas_panic_at_one_operation(tmp_path, monkeypatch, helpers, settings, operation):
+    """No checkpoint may follow the operation: a replica that lags would fetch it, and never panic."""
     _, processes = start(tmp_path, monkeypatch, helpers, **settings)
     with connect_sync(tmp_path / "cluster", wait_seconds=30) as client:
-        for number in range(1, 14):  # some are in a stable checkpoint, and some behind it
+        for number in range(1, 35):  # some are in a stable checkpoint, and some behind it
             assert client.invoke(b"RPUSH list %d" % number, 60) == b":%d\r\n" % number
         assert client.invoke(operation, 60) == b"+PONG\r\n"
-        assert client.invoke(b"RPUSH list 14", 60) == b":14\r\n"
+        assert client.invoke(b"RPUSH list 35", 60) == b":35\r\n"
     helpers.eventually(lambda: in_python(helpers, tmp_path / "cluster", "panicked at src/mailbox.rs"), "Python", 60)
     assert all(process.poll() is None for process in processes)
 
