@@ -49,6 +49,7 @@ _CHILD: Final = Struct(f">I{DIGEST_SIZE}s")
 _COUNT: Final = Struct(">I")
 TRAILER_BYTES: Final = 32
 CHILDREN_MAX: Final = 1 << 16
+WRONG_CHECKSUM: Final = "its last checksum is not that of its contents"
 _DEPTH_MAX: Final = 16
 _CHECKSUM_CHUNK_BYTES: Final = 1 << 20
 _INNER: Final[bytes] = NodeKind.INNER.value
@@ -259,7 +260,7 @@ class BackupReader:
         if self.size - self.position != TRAILER_BYTES:
             raise self.refused("something stands behind its end")
         if self._file.read(TRAILER_BYTES) != digest:
-            raise self.refused("its last checksum is not that of its contents")
+            raise self.refused(WRONG_CHECKSUM)
         self.position = self.size
 
     def _read_block(self) -> bytes:

@@ -11,7 +11,7 @@ from heapq import merge
 from itertools import groupby, repeat, zip_longest
 from typing import Final
 
-from quorate.backup.file import BackupReader, matches_checksum
+from quorate.backup.file import WRONG_CHECKSUM, BackupReader, matches_checksum
 from quorate.backup.gathering import Node
 from quorate.backup.history.changes import Change, Form, applied, children_of
 from quorate.backup.history.increment import changes_in
@@ -62,7 +62,7 @@ class Chain:
                 if kind_of_node(path, node.data, digest) is not node.kind:
                     if matches_checksum(self._parts[0].path):
                         raise BackupRefused(not_signed(last))
-                    raise self._base.refused("it is damaged, as it does not match its checksum")
+                    raise self._base.refused(WRONG_CHECKSUM)
                 yield node
                 unread += reversed([((*path, at), one) for at, one in enumerate(children_of(node)) if one != EMPTY])
 
