@@ -238,7 +238,8 @@ def _loss_by(declared: Type, value: Any, path: str) -> str:
     if type(marked) is dict and INEXACT in marked:
         return (
             f"the fields that `{path}.{INEXACT}` names would come back as other values, such as text for a date "
-            "or a masked number: annotate each with its one type, or send what to store and remove that member"
+            "or the hash of a hash: replace each with new input and remove that member, or, if a field is `Any` or a "
+            "union, annotate it with one type"
         )
     return ""
 
