@@ -23,6 +23,7 @@ from quorate.objects.engine.json_calls import encode_call
 from quorate.objects.engine.words import parse_word
 from quorate.objects.json import results
 from quorate.objects.json.integers import quote_large_integers
+from quorate.objects.values.hints import type_of
 from quorate.testing import LocalCluster
 from support.objects.replica import Replica, call_json
 
@@ -348,7 +349,7 @@ def test_a_default_or_assigned_value_that_its_checks_would_convert_can_be_loaded
     replica.open(cls, "a").put(value)
     read, refusal = sent_back(replica, cls)
     assert (read.pop("$inexact"), replica.open(cls, "a").load()) == ("amount", value)
-    assert "remove that member" in refusal["message"]
+    assert "replace each with new input and remove that member" in refusal["message"]
     assert (
         "$inexact" in call_json(replica, cls, "*schemas")["components"][f"{type(value).__name__}Output"]["properties"]
     )
@@ -614,6 +615,9 @@ def test_each_result_can_be_sent_back(seed):
 def test_a_result_has_the_same_json_as_its_copy(seed, monkeypatch):
     random, cases = Random(seed), [*CASES, (Any, [Colour.RED, Status.OPEN, 2**70, "\ud800", float("nan"), Event(DAY)])]
     cases += [(list[Loose | Event | None], [Loose(key=2**60), Loose(more=DAY), Event(DAY, {"day": DAY}), None])]
+    tuples = [Span(DAY), Span(DAY, DAY), Span(DAY, Span(DAY)), Labelled(DAY), Backwards(1, 2), Created(1), (DAY, 1)]
+    hints = [Any, Span, Labelled, Backwards, Created, Span | Backwards | None, tuple[date, Any], Span | list[int]]
+    cases += [(hint, one) for hint in hints for one in [*tuples, tuple.__new__(Span, [DAY])]]
     for hint, draw in (draw_annotation(random, []) for _ in range(20)):
         cases.append((list[hint], [draw()[0] for _ in range(4)]))
     for hint, value in cases:
@@ -629,6 +633,30 @@ def test_a_result_has_the_same_json_as_its_copy(seed, monkeypatch):
             patch.setattr(results, "_DEPTH_MAX", 0)
             of_copy = call_json(replica := Replica(Desk), Desk, "load")
         assert json.dumps(call_json(replica, Desk, "load")) == json.dumps(of_copy), (hint, value)
+
+
+class Span(NamedTuple):
+    first: date
+    note: Any = None
+
+
+class Labelled(Span):
+    """Unlike a named tuple, it can have attributes."""
+
+
+class Backwards(NamedTuple):
+    low: int
+    high: int
+
+    def __iter__(self):
+        return iter((self.high, self.low))
+
+
+def test_named_tuples_are_written_without_a_copy():
+    writer = results.ResultWriter({Span})
+    shown = writer.convert([Span(DAY), None, Span(DAY, DAY)], type_of(list[Span | None]))
+    assert shown == [[str(DAY), None], None, [str(DAY), str(DAY), {"$inexact": "note"}]]
+    assert not writer.has_copied
 
 
 def test_a_result_that_contains_itself_or_has_too_many_parts_is_refused():

@@ -73,6 +73,9 @@ class ResultWriter(Walker):
             self._take_room(len(fields))
             shown = self._record(value, fields, kind, record.declared)
             return record.tag | shown if record.tag and type(shown) is dict else shown
+        if (own := _plain_named_tuple(kind, declared)) is not None and len(value) == len(own.fields):
+            self._take_room(len(value))
+            return self._finish_tuple(value, value, own, list(map(self.convert, value, own.fields.values())))
         # Which error a set raises must not depend on its order.
         if kind in (list, tuple, dict) or (kind in (set, frozenset) and _NEVER_FAIL.issuperset(map(type, value))):
             self._take_room(len(value))
@@ -130,6 +133,14 @@ def _plain_record(cls: type, declared: Type) -> _PlainRecord | None:
     fields_of = (lambda value: layout.take_apart(value).attributes or {}) if has_slots else vars
     tag = dict([tag_of(own)]) if len(records) > 1 else {}
     return _PlainRecord(own, fields_of, tuple(layout.fields), layout.is_plain_model, tag)
+
+
+@cache
+def _plain_named_tuple(cls: type, declared: Type) -> Record | None:
+    """The declared type of a named tuple whose items are all its state, and are read without the user's code."""
+    if cls.__bases__ != (tuple,) or cls.__dictoffset__ or {"__iter__", "__len__"} & vars(cls).keys():
+        return None
+    return next((one for one in alternatives(declared) if isinstance(one, Record) and one.cls is cls), None)
 
 
 @cache

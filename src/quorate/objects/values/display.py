@@ -124,6 +124,11 @@ class Walker:
         """Return the JSON of a record, given the JSON that is *shown* of its *fields*."""
         return shown
 
+    def _finish_tuple(self, value: Any, items: Sequence[Any], record: Record, shown: list[Any]) -> list[Any]:
+        """`_finish` for a named tuple, whose JSON is an array."""
+        fields = dict(zip(record.fields, items, strict=False))
+        return list(self._finish(value, fields, record, dict(zip(record.fields, shown, strict=True))).values())
+
     def _expand(self, value: Any, options: list[Type]) -> Any:
         if type(value) in (list, tuple):
             return self._items(value, options)
@@ -163,9 +168,8 @@ class Walker:
         own = next((one for one in records if one.cls.__qualname__ == parts.name), None)
         if parts.base:
             items = self.convert(parts.base[0], own or ANY)
-            if own and type(items) is list and len(items) == len(own.fields):  # a named tuple
-                fields, shown = (dict(zip(own.fields, each, strict=False)) for each in (parts.base[0], items))
-                return list(self._finish(value, fields, own, shown).values())
+            if own and type(items) is list and len(items) == len(own.fields):
+                return self._finish_tuple(value, parts.base[0], own, items)
             return items
         if (cls := (self._classes or {}).get((parts.name, parts.module))) is None:
             converted = self.convert(dict(plain(parts)), own or ANY)
