@@ -77,7 +77,7 @@ class ObjectsService(TableService):
     """A service that hosts replicated objects of the given classes."""
 
     has_fast_path = True
-    _hashed_at_once = 64  # a call changes several keys, so even a lone writer would wait milliseconds
+    _hashed_at_once = 64  # one call changes several keys, so the default would delay replies by milliseconds
 
     def __init__(self, infos: dict[str, ClassInfo], versions: Versions | None = None) -> None:
         self.active = ActiveVersion(self.table, infos, versions, self._learn_classes)

@@ -137,7 +137,7 @@ def _plain_record(cls: type, declared: Type) -> _PlainRecord | None:
 
 @cache
 def _plain_named_tuple(cls: type, declared: Type) -> Record | None:
-    """The declared type of a named tuple whose items are all its state, and are read without the user's code."""
+    """Return the declared type of a named tuple, or None if it may have attributes or run code when it is read."""
     if cls.__bases__ != (tuple,) or cls.__dictoffset__ or {"__iter__", "__len__"} & vars(cls).keys():
         return None
     return next((one for one in alternatives(declared) if isinstance(one, Record) and one.cls is cls), None)

@@ -125,7 +125,7 @@ class Walker:
         return shown
 
     def _finish_tuple(self, value: Any, items: Sequence[Any], record: Record, shown: list[Any]) -> list[Any]:
-        """`_finish` for a named tuple, whose JSON is an array."""
+        """Return the JSON array of a named tuple, given the JSON that is *shown* of its *items*."""
         fields = dict(zip(record.fields, items, strict=False))
         return list(self._finish(value, fields, record, dict(zip(record.fields, shown, strict=True))).values())
 
